@@ -54,7 +54,7 @@ const SHARED_WITH_BROWSER: ReadonlySet<string> = new Set([
   'core/base/metrics-text.ts',
   'core/base/self-check.ts',
 ]);
-/** Speak to LMDB itself. */
+/** The files that call LMDB directly. */
 const NATIVE_LMDB: ReadonlySet<string> = new Set([
   'adapters/storage/lmdb/native/addon.ts',
   'adapters/storage/lmdb/native/native.ts',
@@ -100,14 +100,14 @@ function importsOf(file: string): Import[] {
   return Array.from(found, (match) => ({ file, target: match[1] ?? match[2] ?? match[3] ?? '' }));
 }
 
-/** Where an import of one of our own files leads, from src; undefined for a package. */
+/** The target of an internal import, relative to src. Undefined for a package. */
 function resolvedTarget({ file, target }: Import): string | undefined {
   if (target.startsWith('#')) return target.slice(1);
   return target.startsWith('.') ? relative(SRC, join(SRC, dirname(file), target)) : undefined;
 }
 
-/** Files that import each other, over others or directly: each knot as the way through it, back to where it begins. */
-function knots(imports: ReadonlyMap<string, readonly string[]>): string[] {
+/** Import cycles, each as a path that ends where it begins. */
+function cycles(imports: ReadonlyMap<string, readonly string[]>): string[] {
   const found: string[] = [];
   const done = new Set<string>();
   const path: string[] = [];
@@ -164,25 +164,25 @@ describe('layers', () => {
     expect(files.flatMap(importsOf).map(violation).filter(Boolean)).toEqual([]);
   });
 
-  test('no files import each other, types included', () => {
+  test('there are no import cycles, including type imports', () => {
     const targets = (file: string): string[] =>
       importsOf(file)
         .map(resolvedTarget)
         .filter((target) => target !== undefined);
-    expect(knots(new Map(sourceFiles().map((file) => [file, targets(file)])))).toEqual([]);
+    expect(cycles(new Map(sourceFiles().map((file) => [file, targets(file)])))).toEqual([]);
   });
 
-  test('the search for knots finds one', () => {
+  test('the cycle detection finds a cycle in a sample graph', () => {
     const imports = new Map([
       ['a', ['b', 'd']],
       ['b', ['c']],
       ['c', ['d', 'b']],
       ['d', []],
     ]);
-    expect(knots(imports)).toEqual(['b -> c -> b']);
+    expect(cycles(imports)).toEqual(['b -> c -> b']);
   });
 
-  test('the check itself finds an upward import, an impure one and a stray lmdb', () => {
+  test('the layer check reports an upward import, a Node import in the core, and LMDB outside its adapter', () => {
     expect(violation({ file: 'core/base/x.ts', target: '#core/mvcc/backend.ts' })).toContain('not from a lower level');
     expect(violation({ file: 'core/raft/x.ts', target: 'node:fs' })).toContain('levels 0 to 4');
     expect(violation({ file: 'member/wiring/x.ts', target: '#adapters/storage/lmdb/native/native.ts' })).toContain(
@@ -196,7 +196,7 @@ describe('layers', () => {
     expect(violation({ file: 'server/x.ts', target: '#core/base/bytes.ts' })).toBeUndefined();
   });
 
-  test('the check keeps browser and server apart', () => {
+  test('the layer check reports imports between browser and server code', () => {
     expect(violation({ file: 'ui/x.ts', target: '#core/base/bytes.ts' })).toContain('runs in a browser');
     expect(violation({ file: 'ui/x.ts', target: 'node:fs' })).toContain('runs in a browser');
     expect(violation({ file: 'ui/x.ts', target: './api.ts' })).toBeUndefined();

@@ -5,16 +5,16 @@ import { SOURCE_MUTATIONS } from '../sim/source-mutations.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
 
-/** Whoever changes the source is told at once, and not by the simulator some minutes later. */
-test('every mistake that is put into the source has its place there, once', () => {
-  const misplaced = SOURCE_MUTATIONS.flatMap(({ name, edits }) =>
+/** Reports a stale mutation immediately, instead of minutes later in the simulator. */
+test('the text that each planted bug replaces occurs exactly once in its source file', () => {
+  const unmatched = SOURCE_MUTATIONS.flatMap(({ name, edits }) =>
     edits
       .map(({ file, before }) => ({
         name,
         file,
-        places: readFileSync(join(ROOT, file), 'utf8').split(before).length - 1,
+        matches: readFileSync(join(ROOT, file), 'utf8').split(before).length - 1,
       }))
-      .filter(({ places }) => places !== 1),
+      .filter(({ matches }) => matches !== 1),
   );
-  expect(misplaced).toEqual([]);
+  expect(unmatched).toEqual([]);
 });

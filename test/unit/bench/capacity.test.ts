@@ -19,7 +19,7 @@ test.for([
   expect(failedRate / rate).toBeLessThanOrEqual(factor);
 });
 
-test('a search without a bracket reports no capacity', async () => {
+test('the capacity search throws if every rate passes or every rate fails', async () => {
   await expect(search(0)).rejects.toThrow('no rate from 1000');
   await expect(search(Infinity)).rejects.toThrow('every rate from 1000');
 });
@@ -33,7 +33,7 @@ function step(latencyMs: number, backlogAt: (ms: number) => number): Tally {
   return tally;
 }
 
-test('a step passes despite a pause, but not with a growing backlog, a high p99 or a failure', () => {
+test('a load step passes despite a pause, but not with a growing backlog, a high p99 or a failure', () => {
   const paused = step(500, (ms) => Math.max(20, ms - 4500));
   expect(objectionTo(paused)).toBeUndefined();
   expect(objectionTo(step(250, (ms) => ms / 20))).toMatch(/backlog grew/);

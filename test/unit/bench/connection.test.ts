@@ -12,7 +12,7 @@ afterEach(() => {
   for (const cleanup of cleanups.splice(0)) cleanup();
 });
 
-/** A server on node:http2 that hands each request's whole body to `handler`. */
+/** A node:http2 server that passes each complete request body to `handler`. */
 async function serve(handler: Handler): Promise<number> {
   const server: Http2Server = createServer();
   server.on('stream', (stream, headers) => {
@@ -33,18 +33,18 @@ async function open(port: number): Promise<Client> {
   return client;
 }
 
-/** Answers with `chunks` as DATA frames of their own, then with trailers. */
-function answer(stream: ServerHttp2Stream, status: string, ...chunks: readonly Uint8Array[]): void {
+/** Responds with one DATA frame per chunk, followed by trailers. */
+function respond(stream: ServerHttp2Stream, status: string, ...chunks: readonly Uint8Array[]): void {
   stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
   stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': status, 'grpc-message': '' }));
   for (const chunk of chunks) stream.write(chunk);
   stream.end();
 }
 
-const echo: Handler = (stream, body) => answer(stream, '0', body);
+const echo: Handler = (stream, body) => respond(stream, '0', body);
 
-describe('a call', () => {
-  test('sends its message and gets the answer, again and again on one connection', async () => {
+describe("a call of the benchmark's gRPC client", () => {
+  test('sends its message and gets the response, repeatedly on one connection', async () => {
     const paths: string[] = [];
     const client = await open(
       await serve((stream, body, path) => {
@@ -62,25 +62,25 @@ describe('a call', () => {
     expect(paths).toEqual(Array.from({ length: 5 }, () => ['/a/B', '/a/C']).flat());
   });
 
-  test('puts together a message that comes in any pieces', async () => {
+  test('reassembles a message that is split across frames', async () => {
     const message = Buffer.from('the quick brown fox jumps over the lazy dog');
     const frame = Buffer.from(grpcFrame(message));
     for (const size of [1, 2, 4, 5, 6, frame.length - 1, frame.length]) {
       const client = await open(
         await serve((stream) => {
-          const pieces = [];
-          for (let at = 0; at < frame.length; at += size) pieces.push(frame.subarray(at, at + size));
-          answer(stream, '0', ...pieces);
+          const fragments = [];
+          for (let at = 0; at < frame.length; at += size) fragments.push(frame.subarray(at, at + size));
+          respond(stream, '0', ...fragments);
         }),
       );
       expect(Buffer.from(await client.unary('/a/B', new Uint8Array(0))).toString()).toBe(message.toString());
     }
   });
 
-  test('takes more messages from one frame, empty ones too', async () => {
+  test('reads several messages from one frame, including empty ones', async () => {
     const messages = [Buffer.alloc(3, 1), Buffer.alloc(0), Buffer.alloc(10, 2)];
     const client = await open(
-      await serve((stream) => answer(stream, '0', Buffer.concat(messages.map((message) => grpcFrame(message))))),
+      await serve((stream) => respond(stream, '0', Buffer.concat(messages.map((message) => grpcFrame(message))))),
     );
     expect(await client.drain('/a/B', new Uint8Array(0))).toEqual({ messages: 3, bytes: 13 });
   });
@@ -88,15 +88,15 @@ describe('a call', () => {
   test('sends bodies larger than the flow control window, many at once, each complete', async () => {
     const client = await open(await serve(echo));
     const bodies = Array.from({ length: 12 }, (_, i) => Buffer.alloc(100_000 + i, i));
-    const answers = await Promise.all(bodies.map((body) => client.unary('/a/B', body)));
-    for (const [i, body] of bodies.entries()) expect(Buffer.compare(answers[i] as Uint8Array, body)).toBe(0);
+    const responses = await Promise.all(bodies.map((body) => client.unary('/a/B', body)));
+    for (const [i, body] of bodies.entries()) expect(Buffer.compare(responses[i] as Uint8Array, body)).toBe(0);
   });
 
   test('with the flow control of grpc-go, starts with 64 kB windows and grows them for a large response', async () => {
     const windows: number[] = [];
     const port = await serve((stream) => {
       windows.push(stream.session?.remoteSettings.initialWindowSize ?? 0);
-      answer(stream, '0', grpcFrame(new Uint8Array(3e6)));
+      respond(stream, '0', grpcFrame(new Uint8Array(3e6)));
     });
     const client = await Client.open(port, 'grpc-go');
     cleanups.push(() => client.close());
@@ -107,7 +107,7 @@ describe('a call', () => {
   });
 
   test.for(Array.from({ length: 16 }, (_, i) => String(i + 1)))('fails with grpc-status %s', async (status) => {
-    const client = await open(await serve((stream) => answer(stream, status)));
+    const client = await open(await serve((stream) => respond(stream, status)));
     const error: unknown = await client.unary('/a/B', new Uint8Array(0)).catch((reason: unknown) => reason);
     expect(error).toBeInstanceOf(CallError);
     expect((error as CallError).status).toBe(Number(status));
@@ -119,7 +119,7 @@ describe('a call', () => {
     await expect(client.unary('/a/B', new Uint8Array(0))).rejects.toMatchObject({ text: `grpc-status 8 ${message}` });
   });
 
-  test('fails with the status of a response that is trailers only', async () => {
+  test('fails with the status of a trailers-only response', async () => {
     const client = await open(
       await serve((stream) => stream.respond({ ':status': 200, 'grpc-status': '8' }, { endStream: true })),
     );
@@ -143,11 +143,11 @@ describe('a call', () => {
   });
 });
 
-describe('a closed loop', () => {
+describe('the closed-loop load generator', () => {
   const shape = { streamsPerConnection: 4, warmupMs: 20, durationMs: 60, kinds: ['echo'] as const };
   const body = grpcFrame(Buffer.from('hello'));
 
-  test('counts and times replies, and leaves none under way', async () => {
+  test('counts and times responses, and leaves none in flight', async () => {
     let served = 0;
     const port = await serve((stream, received, path) => {
       served++;
@@ -163,10 +163,10 @@ describe('a closed loop', () => {
     expect(result.latencies.echo.percentileMs(50)).toBeLessThanOrEqual(result.latencies.echo.maxMs);
   });
 
-  test('fails with the first reply that is an error', async () => {
+  test('fails on the first error response', async () => {
     let served = 0;
     const port = await serve((stream, received, path) => {
-      if (++served === 20) answer(stream, '14');
+      if (++served === 20) respond(stream, '14');
       else echo(stream, received, path);
     });
     const { connection } = await open(port);
@@ -178,7 +178,7 @@ describe('a closed loop', () => {
     await expect(load).rejects.toMatchObject({ status: 14 });
   });
 
-  test('fails with the first reply that its check refuses', async () => {
+  test('fails on the first response that its check rejects', async () => {
     const { connection } = await open(await serve(echo));
     const check = (reply: Uint8Array): void => {
       throw new Error(`not expected: ${Buffer.from(reply).toString()}`);

@@ -12,7 +12,7 @@ test('/proc/diskstats gives completed writes and their bytes', () => {
   expect(() => deviceWrites('8:0', diskstats)).toThrow('no device 8:0');
 });
 
-test('the counters of a control group are those of the device, and 0 before its first write', () => {
+test('cgroup I/O counters are read for the given device, and are 0 before its first write', () => {
   const ioStat = '18:0 rbytes=1 wbytes=2 rios=3 wios=4\n8:0 rbytes=5 wbytes=6000 rios=7 wios=8 dbytes=0 dios=0\n';
   expect(writesOfIoStat('8:0', ioStat)).toEqual({ requests: 8, bytes: 6000 });
   expect(writesOfIoStat('9:0', ioStat)).toEqual({ requests: 0, bytes: 0 });

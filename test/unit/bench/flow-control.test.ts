@@ -5,7 +5,7 @@ import { grpcFrame } from '../../../bench/load/grpc-frame.ts';
 
 const WINDOW = 65_535;
 
-test('windows grow to twice a sample that nearly fills them at the peak bandwidth, up to 16 MiB', () => {
+test('the BDP estimator doubles a sample that nearly fills the window at peak bandwidth, up to 16 MiB', () => {
   const estimator = new BdpEstimator();
   const sample = (bytes: number, ms: number): number => {
     expect([estimator.onData(1, WINDOW, 0), estimator.onData(bytes - 1, WINDOW, 0)]).toEqual([true, false]);
@@ -18,7 +18,7 @@ test('windows grow to twice a sample that nearly fills them at the peak bandwidt
   expect(estimator.onData(1, 2 ** 24, 0)).toBe(false);
 });
 
-test('a stream reopens its window after a quarter, and once for all of a large message', () => {
+test('a stream sends a window update after 25% of its window, and a single one for a large message', () => {
   const stream = new ClientStream(1, { collect: false, onMessage: () => {}, onEnd: () => {} }, 0);
   const receive = (bytes: Uint8Array): number => {
     stream.consume(Buffer.from(bytes));

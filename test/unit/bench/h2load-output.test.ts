@@ -9,7 +9,7 @@ traffic: 1.93MB (2027798) total, 75.44KB (77252) headers (space savings 94.73%),
                      min         max         mean         sd        +/- sd
 `;
 
-test('the summary tells what was answered, what was not, and the bytes of the answers', () => {
+test("h2load's summary is parsed into rate, successes, failures and bytes", () => {
   expect(parseSummary(OUTPUT)).toEqual({
     requestsPerSecond: 10297,
     succeeded: 30890,
@@ -19,8 +19,8 @@ test('the summary tells what was answered, what was not, and the bytes of the an
   expect(() => parseSummary('h2load: something went wrong')).toThrow('does not tell');
 });
 
-describe('the log', () => {
-  test('has a request on each line', () => {
+describe("h2load's request log", () => {
+  test('is parsed into one request per line', () => {
     expect(parseLog('1000\t200\t50\n1010\t200\t70\n')).toEqual([
       { startUs: 1000, durationUs: 50 },
       { startUs: 1010, durationUs: 70 },
@@ -33,7 +33,7 @@ describe('the log', () => {
   });
 });
 
-test('rate and latencies are those from the first start to the last end, in whatever order the log has them', () => {
+test('the rate is computed from the first start to the last end, in any log order', () => {
   const log = [
     { startUs: 5_000_000, durationUs: 1_000_000 },
     { startUs: 4_000_000, durationUs: 250_000 },

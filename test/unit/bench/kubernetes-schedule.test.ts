@@ -25,7 +25,7 @@ test.for([
 
 const SMALL: Profile = { nodes: 20, pods: 50, podsReplacedPerSecond: 10 };
 
-test('writes come in the order of time, however the schedule is advanced', () => {
+test('writes are scheduled in time order, however the schedule is advanced', () => {
   const times = (stopsMs: readonly number[]): number[] => scheduled(SMALL, stopsMs).writes.map(({ dueMs }) => dueMs);
   const atOnce = times([9000]);
   expect(atOnce).toEqual(atOnce.toSorted((a, b) => a - b));
@@ -51,7 +51,7 @@ test('a node renews its lease every 10 s', () => {
   expect(renewals.map(({ dueMs }) => dueMs)).toEqual([3500, 13_500, 23_500]);
 });
 
-test('keys are distinct, spread over all namespaces, and not in the order of their numbers', () => {
+test('keys are distinct, spread over all namespaces, and not in numeric order', () => {
   const space = namespacedKeys('pods');
   const keys = Array.from({ length: 50_000 }, (_, i) => Buffer.from(space.key(i)).toString());
   expect(new Set(keys).size).toBe(keys.length);
@@ -59,7 +59,7 @@ test('keys are distinct, spread over all namespaces, and not in the order of the
   expect(keys.filter((key, i) => key > (keys[i - 1] ?? '')).length / keys.length).toBeCloseTo(0.5, 1);
 });
 
-test('the name of the case holds the options that change the workload, and --only kubernetes selects it', () => {
+test("a case's name includes the options that change the workload, and --only kubernetes selects it", () => {
   const cases = [
     kubernetesCase(SIZES.medium, 1, { durationSeconds: 5 }),
     kubernetesCase(SIZES.medium, 3, { nodes: 30_000 }),

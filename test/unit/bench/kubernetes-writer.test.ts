@@ -46,7 +46,7 @@ test('a write that timed out is counted, and the next one succeeds although the 
   expect([store.modRevision, tally.writes.count]).toEqual([2, 1]);
 });
 
-test('a guard that fails without an earlier failure ends the run', async () => {
+test('a failed revision guard ends the run unless an earlier write failed', async () => {
   const { store, writer, put } = setUp();
   store.modRevision = 9;
   put();

@@ -53,7 +53,7 @@ function results(rows: readonly Row[], failures: readonly string[] = []): Result
   };
 }
 
-describe('rows', () => {
+describe('result rows', () => {
   test('hold the median and the spread of each server, and the ratio of the medians', () => {
     const [row] = rowsOf(PUT);
     expect(row?.quorate).toEqual({ median: 200, min: 100, max: 300, values: [100, 300, 200] });
@@ -62,7 +62,7 @@ describe('rows', () => {
     expect(row).not.toHaveProperty('limit');
   });
 
-  test('turn the ratio round where less is better, and know the goals', () => {
+  test('invert the ratio if lower is better, and include the goal', () => {
     const [row] = rowsOf(RESTART);
     expect(row?.ratio).toBe(2);
     expect(row?.limit).toBe(500);
@@ -76,7 +76,7 @@ describe('rows', () => {
   });
 });
 
-describe('the page', () => {
+describe('the Markdown report', () => {
   test('shows figures with their spread, ratios, missed goals and failures', () => {
     const page = markdown(results([...rowsOf(PUT), ...rowsOf(RESTART)], ['put-1x1, round 2, etcd: fell over\nbadly']));
     expect(page).toContain('| put, one by one | rate | 200/s (100–300) | 400/s (380–420) | 0.50 |');
@@ -86,11 +86,11 @@ describe('the page', () => {
     expect(page).toContain('- put-1x1, round 2, etcd: fell over badly');
   });
 
-  test('does not speak of missed goals when there are none', () => {
+  test('omits the sections on missed goals and failures if there are none', () => {
     expect(markdown(results(rowsOf(PUT)))).not.toMatch(/Goals missed|Failed/);
   });
 
-  test('writes amounts with as many digits as mean something', () => {
+  test('rounds numbers to their significant digits', () => {
     expect([0.123, 1.239, 12.34, 123.4, 54_321.9].map(amount)).toEqual(['0.12', '1.24', '12.3', '123', '54,322']);
   });
 });
@@ -102,7 +102,7 @@ test('the chart is an SVG with the headline figures that have a ratio', () => {
   expect(svg).not.toContain('restart-100k');
 });
 
-test('results of a day do not replace each other', () => {
+test('results of the same day do not overwrite each other', () => {
   const dir = mkdtempSync(join(tmpdir(), 'bench-report-'));
   try {
     writeResults(dir, results(rowsOf(PUT)));
@@ -123,7 +123,7 @@ test('results of a day do not replace each other', () => {
   }
 });
 
-test('the file system is that of the longest mount point above', () => {
+test("a path's file system is that of its longest matching mount point", () => {
   const mounts = '/dev/vda / ext4 rw 0 0\ntmpfs /tmp tmpfs rw 0 0\n/dev/vdb /tmp/disk xfs rw 0 0\n';
   expect(fileSystemOf('/home/x', mounts)).toBe('ext4');
   expect(fileSystemOf('/tmp/a/b', mounts)).toBe('tmpfs');
@@ -131,7 +131,7 @@ test('the file system is that of the longest mount point above', () => {
   expect(fileSystemOf('/tmp/diskette', mounts)).toBe('tmpfs');
 });
 
-test('cases are chosen by name, in their own order', () => {
+test('cases are selected by name, and keep their defined order', () => {
   const cases = [{ name: 'a' }, { name: 'b' }, { name: 'c' }];
   expect(chooseCases(cases, undefined)).toEqual(cases);
   expect(chooseCases(cases, ['c', 'a'])).toEqual([{ name: 'a' }, { name: 'c' }]);

@@ -45,7 +45,7 @@ function run(
   return { done, steps, errors };
 }
 
-test('rounds alternate between the servers, each step with an empty folder that is gone afterwards', async () => {
+test('rounds alternate between the servers, and each step gets an empty folder that is removed afterwards', async () => {
   const found: string[][] = [];
   const one: BenchCase = {
     name: 'one',
@@ -66,7 +66,7 @@ test('rounds alternate between the servers, each step with an empty folder that 
   expect(readdirSync(workDir)).toEqual([]);
 });
 
-test('a server that does not start fails the step, with what it said, and the other steps run', async () => {
+test('a server that does not start fails its step with its output, and the other steps still run', async () => {
   const starts: BenchCase = {
     name: 'starts',
     title: '',
@@ -84,13 +84,13 @@ test('a server that does not start fails the step, with what it said, and the ot
   expect(existsSync(join(workDir, 'starts-quorate'))).toBe(false);
 });
 
-test('a case that does not end fails', async () => {
+test('a case that hangs fails with a timeout', async () => {
   const hangs: BenchCase = { name: 'hangs', title: '', run: () => new Promise(() => {}) };
   const [result] = await run([hangs], 1, { ...SIZES.smoke, stepTimeoutMs: 20 }).done;
   expect(result?.failures[0]?.error).toBe('not done after 20 ms');
 });
 
-test('a baseline has rounds of its own, in which it stands for quorate', async () => {
+test('a baseline build runs its own rounds in place of quorate', async () => {
   const version: BenchCase = {
     name: 'version',
     title: '',

@@ -9,11 +9,11 @@ describe('median', () => {
     expect(median([4, 1, 3, 2])).toBe(2.5);
   });
 
-  test('sorts by size, not as text', () => {
+  test('sorts numerically, not as text', () => {
     expect(median([10, 9, 100])).toBe(10);
   });
 
-  test('refuses no values, and values that are none', () => {
+  test('rejects an empty list and non-finite values', () => {
     expect(() => median([])).toThrow('no values');
     expect(() => median([1, Number.NaN])).toThrow('not all finite');
     expect(() => median([1, Number.POSITIVE_INFINITY])).toThrow('not all finite');
@@ -34,7 +34,7 @@ describe('median', () => {
 });
 
 describe('percentile', () => {
-  test('is the smallest value that enough values do not exceed', () => {
+  test('uses the nearest rank', () => {
     const values = Array.from({ length: 100 }, (_, i) => i + 1);
     expect(percentile(values, 50)).toBe(50);
     expect(percentile(values, 99)).toBe(99);
@@ -44,7 +44,7 @@ describe('percentile', () => {
     expect(percentile([7], 99)).toBe(7);
   });
 
-  test('agrees with counting', () => {
+  test('agrees with a count of the values at or below it', () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer(), { minLength: 1, maxLength: 50 }),
@@ -60,25 +60,25 @@ describe('percentile', () => {
     );
   });
 
-  test('refuses no values, and percentages that are none', () => {
+  test('rejects an empty list and invalid percentages', () => {
     expect(() => percentile([], 50)).toThrow('no values');
     expect(() => percentile([1], 101)).toThrow('101');
     expect(() => percentile([1], Number.NaN)).toThrow('NaN');
   });
 });
 
-test('spread tells median, smallest and largest', () => {
+test('spread returns the median, minimum and maximum', () => {
   expect(spread([30, 10, 20])).toEqual({ median: 20, min: 10, max: 30 });
 });
 
-test('timesBetter is above 1 when the own figure is the better one', () => {
+test('timesBetter is above 1 if the first figure is the better one', () => {
   expect(timesBetter(200, 100, 'more')).toBe(2);
   expect(timesBetter(50, 100, 'more')).toBe(0.5);
   expect(timesBetter(50, 100, 'less')).toBe(2);
   expect(timesBetter(200, 100, 'less')).toBe(0.5);
 });
 
-test('geometricMean of ratios: twice better and twice worse is neither', () => {
+test('geometricMean of a doubling and a halving is 1, and non-positive values are rejected', () => {
   expect(geometricMean([2, 0.5])).toBeCloseTo(1);
   expect(geometricMean([1, 10, 100])).toBeCloseTo(10);
   expect(() => geometricMean([1, 0])).toThrow('not positive');

@@ -85,14 +85,14 @@ const SMALLER: Results = {
   versions: { quorate: '0.3.0', etcd: '3.7.4', baseline: 'old' },
 };
 
-test('a smaller run is shown with its conditions and its baseline, and replaces only its like', () => {
+test('a smaller run is shown with its conditions and baseline, and replaces only an equivalent run', () => {
   const runs = withRun(withRun(RUNS, SMALLER), SMALLER);
   expect(runs).toEqual([SMALLER, ...RUNS]);
   expect(summaryTables(runs, [PUT])).toContain('| rounds | quorate old |');
   expect(summaryTables(runs, [PUT])).toContain('| puts (100 pods) | 400/s | 200/s | 2.00 | ddd | 3 | 300/s |');
 });
 
-test('a smoke run is not published, nor a case or a baseline with a failed round', () => {
+test('a smoke run is not published, and neither is a case or baseline with a failed round', () => {
   expect(() => withRun(RUNS, { ...SMALLER, size: 'smoke' })).toThrow('it has the smoke size');
   expect(withRun(RUNS, { ...SMALLER, failures: ['put, round 2, etcd: it ended'] })).toEqual(RUNS);
   const [first] = withRun(RUNS, { ...SMALLER, failures: ['put, round 2, baseline: it ended'] });

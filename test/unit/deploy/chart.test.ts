@@ -50,7 +50,7 @@ function serverConfig(pod: Pod | undefined) {
 }
 
 describe.skipIf(!hasHelm)('the chart', { timeout: 60_000 }, () => {
-  test('is the source of deploy/kubernetes', () => {
+  test('generates the manifests in deploy/kubernetes', () => {
     const { status, stderr } = spawnSync(process.execPath, [join(REPO, 'scripts/gen-manifests.ts'), '--check']);
     expect({ status, stderr: String(stderr) }).toEqual({ status: 0, stderr: '' });
   });
@@ -64,7 +64,7 @@ describe.skipIf(!hasHelm)('the chart', { timeout: 60_000 }, () => {
     expect(mounts?.filter(({ mountPath }) => mountPath === '/tmp')).toMatchObject([{ name }]);
   });
 
-  test.each([1, 3, 5])('gives %i members with TLS and a backup flags that the server accepts', (members) => {
+  test.each([1, 3, 5])('renders valid server flags for %i members with TLS and a backup', (members) => {
     const backup = { url: 's3://bucket/a: b #c', keySecret: 'key' };
     const resources = render({ members, tls: { secretName: 'tls' }, backup });
     const [set] = ofKind(resources, 'StatefulSet');

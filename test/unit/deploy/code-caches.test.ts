@@ -1,6 +1,6 @@
 /**
- * With an option that V8 does not expect it compiles everything anew, without a word: a start then takes a third more of CPU time,
- * or twice as much (docs/adr/0006-start.md).
+ * With an unexpected option, V8 silently ignores the code caches. A start then takes 33% to 100% more CPU time
+ * (docs/adr/0006-start.md).
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -22,8 +22,8 @@ beforeAll(() => {
 
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
-test('V8 takes the code that Node brings for its own modules', async () => {
-  const { compiledWithCache, compiledWithoutCache } = (await answerOf(
+test("V8 accepts Node's code cache for built-in modules under the server's options", async () => {
+  const { compiledWithCache, compiledWithoutCache } = (await outputOf(
     ['--expose-internals'],
     `const { internalBinding } = require('internal/test/binding');
      require('node:http2');
@@ -34,12 +34,12 @@ test('V8 takes the code that Node brings for its own modules', async () => {
   expect(compiledWithCache).toContain('http2');
 });
 
-test('V8 takes the code that the build keeps beside the bundle', { timeout: BUILD_MS }, async () => {
+test("V8 accepts the bundle's code cache under the server's options", { timeout: BUILD_MS }, async () => {
   await withBundle(async () => {
     const bundle = quorateCommand().args.at(-1) ?? '';
     const name = `${basename(bundle, 'mjs')}program-`;
     const program = readdirSync(dirname(bundle)).find((file) => file.startsWith(name) && file.endsWith('.js')) ?? '';
-    const isRejected = await answerOf(
+    const isRejected = await outputOf(
       [],
       `const { readFileSync } = require('node:fs');
        const path = ${JSON.stringify(join(dirname(bundle), program))};
@@ -51,8 +51,8 @@ test('V8 takes the code that the build keeps beside the bundle', { timeout: BUIL
   });
 });
 
-/** What a script prints that is run with the options of the server. */
-async function answerOf(options: readonly string[], script: string): Promise<unknown> {
+/** What a script prints when it is run with the server's Node options. */
+async function outputOf(options: readonly string[], script: string): Promise<unknown> {
   const file = join(dir, 'script.cjs');
   writeFileSync(file, script);
   const { stdout } = await promisify(execFile)(NODE, [...nodeOptions, ...options, file]);

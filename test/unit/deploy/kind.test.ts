@@ -1,4 +1,4 @@
-/** What scripts/kind-up would hand to Docker and Kind, and the certificates that it makes. */
+/** What scripts/kind-up would pass to Docker and Kind, and the certificates that it creates. */
 import { spawnSync } from 'node:child_process';
 import { X509Certificate, randomInt } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -55,12 +55,12 @@ function external(config: KindConfig): ExternalEtcd {
 }
 
 describe('the configuration for Kind', () => {
-  test.each([false, true])('as it stands in the repository is that of one member (TLS: %j)', (tls) => {
+  test.each([false, true])('for one member equals the template in the repository (TLS: %j)', (tls) => {
     const one = plan({ tls, dir: '.cache/kind/quorate' });
     expect(parse(kindConfig(one, template(one)))).toEqual(parse(template(one)));
   });
 
-  test('of three members names all of them', () => {
+  test('for three members lists all their endpoints', () => {
     const three = plan({ name: 'three', size: 3 });
     const config = parse(kindConfig(three, template(three))) as KindConfig;
     expect(config.name).toBe('three');
@@ -82,7 +82,7 @@ describe('the configuration for Kind', () => {
     expect(() => kindConfig(one, text)).toThrow(`must set etcd.external as ${templateFile(one)} does`);
   });
 
-  test('with certificates mounts the files that kubeadm is told of', async () => {
+  test('with TLS mounts the certificate files that kubeadm is configured with', async () => {
     const secure = plan({ name: 'secure', tls: true, dir: join(dir, 'mounts') });
     await ensurePki(secure);
     const config = parse(kindConfig(secure, template(secure))) as KindConfig;
@@ -100,10 +100,10 @@ describe('the configuration for Kind', () => {
 test.each([
   { options: [], builds: true },
   { options: ['--image', 'quorate'], builds: false },
-])('up $options builds the image: $builds', ({ options, builds }) => {
+])('"up" with the options $options builds the image: $builds', ({ options, builds }) => {
   const bin = mkdtempSync(join(dir, 'bin-'));
   const calls = join(bin, 'calls');
-  // They only note how they were called.
+  // These stubs only record their arguments.
   for (const program of ['docker', 'kind', 'kubectl'])
     writeFileSync(join(bin, program), `#!/bin/sh\necho "${program} $*" >>"${calls}"\n`, { mode: 0o755 });
   const name = `kind-unit-${randomInt(1_000_000)}`;
@@ -118,9 +118,9 @@ test.each([
   }
 });
 
-describe('a member', () => {
+describe('a member for Kind', () => {
   test.each([plan(), plan({ size: 3 }), plan({ size: 3, tls: true })])(
-    'is given flags that the server takes without a warning ($size members, TLS: $tls)',
+    'gets flags that the server accepts without a warning ($size members, TLS: $tls)',
     (one) => {
       for (const member of memberNames(one)) {
         const command = parseCommandLine(memberFlags(one, member), {}, () => '');
@@ -133,7 +133,7 @@ describe('a member', () => {
     },
   );
 
-  test('runs on the network of Kind, with a volume of its own', () => {
+  test("runs on Kind's network, with its own volume", () => {
     const args = runArguments(plan({ network: 'elsewhere' }), 'quorate-etcd-1');
     expect(args.slice(0, args.indexOf('quorate'))).toEqual([
       ...'run --detach --name quorate-etcd-1 --network elsewhere --restart unless-stopped'.split(' '),
@@ -148,15 +148,15 @@ describe('certificates', () => {
   const read = (folder: string, name: string): X509Certificate =>
     new X509Certificate(readFileSync(join(folder, `${name}.crt`)));
 
-  test('name each member, and vouch for nobody else', async () => {
+  test('are issued by one CA, each for its own member only', async () => {
     await ensurePki(three);
-    const authority = read(apiServerPki(three), 'ca');
+    const ca = read(apiServerPki(three), 'ca');
     for (const member of memberNames(three)) {
       const folder = memberPki(three, member);
-      expect(read(folder, 'ca').fingerprint256).toBe(authority.fingerprint256);
+      expect(read(folder, 'ca').fingerprint256).toBe(ca.fingerprint256);
       for (const name of ['server', 'peer']) {
         const certificate = read(folder, name);
-        expect(certificate.verify(authority.publicKey)).toBe(true);
+        expect(certificate.verify(ca.publicKey)).toBe(true);
         expect(certificate.subjectAltName).toBe(`DNS:${member}, DNS:localhost, IP Address:127.0.0.1`);
         expect(certificate.ca).toBe(false);
         expect(statSync(join(folder, `${name}.key`)).mode & 0o777).toBe(0o600);
@@ -164,12 +164,12 @@ describe('certificates', () => {
       expect(statSync(folder).mode & 0o777).toBe(0o700);
     }
     const client = read(apiServerPki(three), 'client');
-    expect(client.verify(authority.publicKey)).toBe(true);
+    expect(client.verify(ca.publicKey)).toBe(true);
     expect(client.subject).toBe('CN=kube-apiserver-etcd-client');
     expect(client.keyUsage).toEqual(['1.3.6.1.5.5.7.3.2']);
   });
 
-  test('stay when they are there', async () => {
+  test('are kept if they already exist', async () => {
     const before = read(apiServerPki(three), 'client').fingerprint256;
     await ensurePki(three);
     expect(read(apiServerPki(three), 'client').fingerprint256).toBe(before);

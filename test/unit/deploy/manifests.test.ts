@@ -1,4 +1,4 @@
-/** The examples below deploy/ and the Dockerfile: they parse, refer to what is there, and use flags that the server takes. */
+/** The examples in deploy/ and the Dockerfile parse, have valid references, and use flags that the server accepts. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -27,7 +27,7 @@ function theOnly<T>(path: string): T {
   return document as T;
 }
 
-/** What the server makes of these flags, or of this configuration file; warnings are errors. */
+/** The server configuration for these flags or this file. Warnings count as errors. */
 function configOf(flags: readonly string[], file = ''): ServerConfig {
   const command = parseCommandLine(flags, {}, () => file);
   if (command.kind !== 'run') throw new Error(JSON.stringify(command));
@@ -35,18 +35,18 @@ function configOf(flags: readonly string[], file = ''): ServerConfig {
   return command.config;
 }
 
-describe('all examples', () => {
+describe('all examples in deploy/', () => {
   const files = readdirSync(DEPLOY, { recursive: true, encoding: 'utf8' }).filter(
     (file) => /\.\w+$/.test(file) && !file.startsWith('helm/'),
   );
 
-  test('parse', () => {
+  test('parse as strict YAML', () => {
     const yaml = files.filter((file) => file.endsWith('.yaml'));
     expect(yaml.length).toBeGreaterThan(7);
     for (const file of yaml) expect(documents(join('deploy', file)).length, file).toBeGreaterThan(0);
   });
 
-  test('are explained, each on a line of its own', () => {
+  test('have one row each in deploy/README.md', () => {
     const explained = [...read('deploy/README.md').matchAll(/^\| \[[^\]]+\]\(([^)]+)\)/gm)].map(
       ([, path]) => path ?? '',
     );
@@ -130,7 +130,7 @@ describe('the StatefulSet', () => {
       arg.replaceAll('$(POD_NAME)', `${set.metadata.name}-${pod}`).replaceAll('$(NAMESPACE)', 'default'),
     );
 
-  test('has kinds and versions that Kubernetes knows', () => {
+  test('comes with the expected resources and API versions', () => {
     const names = resources.map(({ apiVersion, kind, metadata }) => `${apiVersion} ${kind} ${metadata.name}`);
     expect(names).toEqual([
       'v1 ServiceAccount quorate',
@@ -143,7 +143,7 @@ describe('the StatefulSet', () => {
     ]);
   });
 
-  test('selects its own pods, and so do the services, the spreading and the budget', () => {
+  test('selects its own pods, as do the services, the anti-affinity rule and the disruption budget', () => {
     const { labels } = template.metadata;
     expect(set.spec.selector.matchLabels).toEqual(labels);
     for (const service of services) expect(service.spec.selector).toEqual(labels);
@@ -156,13 +156,13 @@ describe('the StatefulSet', () => {
     expect(budget.spec).toEqual({ maxUnavailable: 1, selector: { matchLabels: labels } });
   });
 
-  test('has pods that find each other before they are ready, all at once', () => {
+  test('starts its pods in parallel, and publishes their addresses before they are ready', () => {
     const service = services.find(({ metadata }) => metadata.name === set.spec.serviceName);
     expect(service?.spec).toMatchObject({ clusterIP: 'None', publishNotReadyAddresses: true });
     expect(set.spec.podManagementPolicy).toBe('Parallel');
   });
 
-  test('gives each pod flags that make it one of the founders', () => {
+  test('gives each pod the flags of an initial member', () => {
     const fields = container.env.map(({ name, valueFrom }) => [name, valueFrom.fieldRef.fieldPath]);
     expect(fields).toEqual([
       ['POD_NAME', 'metadata.name'],
@@ -178,7 +178,7 @@ describe('the StatefulSet', () => {
     }
   });
 
-  test('names ports that the server listens on, for services and probes too', () => {
+  test('declares the ports that the server listens on, and uses them for services and probes', () => {
     const { listenClientUrls, listenPeerUrls, listenMetricsUrls } = configOf(flagsOf(0));
     const portOf = ([url]: typeof listenClientUrls): number => (url?.kind === 'tcp' ? url.port : 0);
     expect(container.ports).toEqual([
@@ -193,7 +193,7 @@ describe('the StatefulSet', () => {
     expect(container.readinessProbe.httpGet).toEqual({ path: '/readyz', port: 'metrics' });
   });
 
-  test('keeps data on the claimed volume, with room beyond the quota', () => {
+  test('keeps data on the claimed volume, which is more than twice the quota', () => {
     const [claim] = set.spec.volumeClaimTemplates;
     const [mount] = container.volumeMounts;
     expect(claim?.metadata.name).toBe(mount?.name);
@@ -218,7 +218,7 @@ interface ExternalEtcd {
   readonly keyFile: string;
 }
 
-test('the pod without a volume begins with the backup that it writes', () => {
+test('the example without a volume restores from the backup that it writes', () => {
   const resources = documents('deploy/kubernetes/without-volume.yaml') as Resource[];
   const { spec } = resources.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
   const { labels } = spec.template.metadata;
@@ -237,7 +237,7 @@ test('the pod without a volume begins with the backup that it writes', () => {
 });
 
 describe('the examples for kubeadm', () => {
-  test('external: three endpoints over TLS, with the files that it asks for', () => {
+  test('external etcd: lists three TLS endpoints and the required certificate files', () => {
     const config = theOnly<{ etcd: { external: ExternalEtcd } }>('deploy/kubeadm/external-etcd.yaml');
     expect(config).toMatchObject({ apiVersion: 'kubeadm.k8s.io/v1beta4', kind: 'ClusterConfiguration' });
     const { endpoints, ...files } = config.etcd.external;
@@ -251,7 +251,7 @@ describe('the examples for kubeadm', () => {
     }
   });
 
-  test('stacked: a tag that kubeadm reads as the version that quorate gives itself', () => {
+  test('stacked etcd: the image tag matches the etcd version that quorate reports', () => {
     const config = theOnly<{ etcd: { local: { imageTag: string } } }>('deploy/kubeadm/stacked.yaml');
     const version = /ETCD_COMPAT_VERSION = '([^']+)'/.exec(read('src/adapters/config/version.ts'))?.[1];
     expect(config).toMatchObject({ apiVersion: 'kubeadm.k8s.io/v1beta4', kind: 'ClusterConfiguration' });
@@ -273,7 +273,7 @@ function systemd(): { readonly unit: string; readonly command: readonly string[]
 }
 
 describe('the systemd unit', () => {
-  test('starts the program of the archive, with the configuration file beside it', () => {
+  test("starts the release archive's binary with the example configuration file", () => {
     const { unit, command, config } = systemd();
     expect(command).toEqual(['/opt/quorate/quorate', '--config-file=/etc/quorate/quorate.yaml']);
     expect(config.initialCluster.map(({ name }) => name)).toContain(config.name);
@@ -287,10 +287,10 @@ describe('the systemd unit', () => {
   const hasSystemd = spawnSync('systemd-analyze', ['--version']).status === 0;
   if (!hasSystemd) console.warn('skipped: systemd-analyze is not on this machine');
 
-  test.skipIf(!hasSystemd)('is found good by systemd-analyze', () => {
+  test.skipIf(!hasSystemd)('passes systemd-analyze verify', () => {
     const dir = mkdtempSync(join(tmpdir(), 'quorate-unit-'));
     try {
-      // It looks whether the program is there.
+      // systemd-analyze checks that the program exists.
       const program = join(dir, 'node');
       mkdirSync(dirname(program), { recursive: true });
       writeFileSync(program, '', { mode: 0o755 });
@@ -319,7 +319,7 @@ describe('the scrape configuration', () => {
     }[];
   }
 
-  test("has jobs that etcd's alert rules look at, on the port for metrics", () => {
+  test("has job names that etcd's alert rules match, and scrapes the metrics port", () => {
     const { scrape_configs: jobs } = theOnly<Scrape>('deploy/prometheus/scrape.yaml');
     expect(jobs).toHaveLength(2);
     // The rules' selector: job=~".*etcd.*".
@@ -333,19 +333,19 @@ describe('the scrape configuration', () => {
 describe('the Dockerfile', () => {
   const dockerfile = read('Dockerfile');
 
-  test('takes the Node that is tested here', () => {
+  test('uses the Node version that the tests run on', () => {
     const { version } = JSON.parse(read('scripts/node/package.json')) as { version: string };
     expect(dockerfile).toContain(`\nARG NODE_IMAGE=node:${version}-bookworm-slim\n`);
   });
 
-  test('serves, without arguments, with flags that the server takes', () => {
+  test('has a default command with valid flags that listens on all interfaces', () => {
     const flags = JSON.parse(/^CMD (\[.*\])$/m.exec(dockerfile)?.[1] ?? '[]') as string[];
     const { listenClientUrls, listenMetricsUrls } = configOf(flags);
     const urls = [...listenClientUrls, ...listenMetricsUrls].map(({ text }) => text);
     expect(urls).toEqual(['http://0.0.0.0:2379', 'http://0.0.0.0:2381']);
   });
 
-  test('copies what .dockerignore lets through, and nothing else is', () => {
+  test('copies exactly the paths that .dockerignore allows', () => {
     const copied = [...dockerfile.matchAll(/^COPY (?!--from)(.*) \S+$/gm)].flatMap(([, sources]) =>
       (sources ?? '').split(' '),
     );
@@ -353,7 +353,7 @@ describe('the Dockerfile', () => {
       .split('\n')
       .filter((line) => line.startsWith('!'))
       .map((line) => line.slice(1));
-    // A folder may be copied before the one that it is in, so that less is built anew.
+    // A subfolder may be copied before its parent, for better layer caching.
     const outermost = copied.filter((path) => !copied.some((other) => path.startsWith(`${other}/`)));
     expect(allowed.sort()).toEqual(outermost.sort());
   });

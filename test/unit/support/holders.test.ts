@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { Holders } from '../../docker/support/holders.ts';
 
-describe('holders', () => {
-  test('one after the other, renewed or not, are fine', () => {
+describe('the mutual exclusion checker', () => {
+  test('accepts consecutive holders, with or without renewals', () => {
     let nowMs = 0;
     const holders = new Holders(() => nowMs);
     holders.holds('a', 10);
@@ -23,7 +23,7 @@ describe('holders', () => {
     ]);
   });
 
-  test('two at a time are noticed', () => {
+  test('reports two holders at the same time', () => {
     let nowMs = 0;
     const holders = new Holders(() => nowMs);
     holders.holds('a', 10);

@@ -14,26 +14,26 @@ import {
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
-/** Not half of a pair. */
+/** Excludes surrogates. */
 const CODE_POINT = fc.integer({ min: 0, max: 0x10ffff }).filter((point) => point < 0xd800 || point > 0xdfff);
 
-describe('keys as lines', () => {
+describe('escaped keys', () => {
   test.each([
     ['/registry/pods/a', text('/registry/pods/a')],
     ['schlüssel 鍵', text('schlüssel 鍵')],
     ['a\\\\b', text('a\\b')],
     ['\\x00\\xff', bytes(0, 0xff)],
     ['a\\x0ab', text('a\nb')],
-    // What turns the direction around, or cannot be seen, is shown.
+    // Bidirectional controls and invisible characters are escaped.
     ['a\\xe2\\x80\\xaeb', text('a\u202eb')],
     ['a\\xe2\\x80\\x8bb', text('a\u200bb')],
     ['<b>', text('<b>')],
-  ])('%s', (line, key) => {
+  ])('%s round-trips', (line, key) => {
     expect(escaped(key)).toBe(line);
     expect(unescaped(line)).toEqual(key);
   });
 
-  test('lead back to the same bytes, whatever they are', () => {
+  test('round-trip for any bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (key) => {
         expect(Buffer.from(unescaped(escaped(key))).equals(key)).toBe(true);
@@ -47,7 +47,7 @@ describe('keys as lines', () => {
     );
   });
 
-  test('as people type them: an unfinished escape stands for itself', () => {
+  test('treat an incomplete or unknown escape as literal text', () => {
     expect(unescaped('a\\')).toEqual(text('a\\'));
     expect(unescaped('\\x4')).toEqual(text('\\x4'));
     expect(unescaped('\\n')).toEqual(text('\\n'));
@@ -55,20 +55,20 @@ describe('keys as lines', () => {
   });
 });
 
-describe('ranges', () => {
-  test('the end of a prefix', () => {
+describe('key helpers', () => {
+  test('prefixEnd increments the last byte below 0xff', () => {
     expect(prefixEnd(text('ab'))).toEqual(text('ac'));
     expect(prefixEnd(bytes(1, 0xff, 0xff))).toEqual(bytes(2));
     expect(prefixEnd(bytes(0xff, 0xff))).toEqual(bytes(0));
     expect(prefixEnd(bytes())).toEqual(bytes(0));
   });
 
-  test('the key after a key', () => {
+  test('successor appends a zero byte', () => {
     expect(successor(bytes(1, 2))).toEqual(bytes(1, 2, 0));
     expect(successor(bytes())).toEqual(bytes(0));
   });
 
-  test('base64 there and back', () => {
+  test('base64 round-trips', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (value) => {
         expect(toBase64(value)).toBe(Buffer.from(value).toString('base64'));
@@ -79,7 +79,7 @@ describe('ranges', () => {
 });
 
 describe('values', () => {
-  test('as bytes', () => {
+  test('are shown as a hex dump', () => {
     expect(hexDump(text('0123456789abcdefXY\n'))).toBe(
       [
         '00000000  30 31 32 33 34 35 36 37  38 39 61 62 63 64 65 66  0123456789abcdef',
@@ -89,7 +89,7 @@ describe('values', () => {
     expect(hexDump(bytes())).toBe('');
   });
 
-  test('as indented JSON, which changes nothing but space', () => {
+  test('are shown as indented JSON in which only whitespace changes', () => {
     const json = '{"a":[1,2.50,{"b":"x, {y}: \\"z\\""}],"id":12345678901234567890,"e":{},"f":[],"g":null}';
     expect(prettyJson(json)).toBe(
       [
@@ -116,7 +116,7 @@ describe('values', () => {
     );
   });
 
-  test('are no JSON if they only look like it', () => {
+  test('are not formatted as JSON unless they are a valid object or array', () => {
     expect(prettyJson('{"a":')).toBeUndefined();
     expect(prettyJson('{a:1}')).toBeUndefined();
     expect(prettyJson('12')).toBeUndefined();

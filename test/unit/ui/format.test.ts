@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { bytes, count, duration, percent, seconds, short } from '../../../src/ui/format.ts';
 import { History } from '../../../src/ui/history.ts';
 
-describe('figures', () => {
+describe('number formatting', () => {
   test.each([
     [0, '0'],
     [0.004, '0.004'],
@@ -15,7 +15,7 @@ describe('figures', () => {
     [4_560_000, '4.56M'],
     [2e9, '2G'],
     [undefined, '–'],
-  ])('short %s', (value, text) => expect(short(value)).toBe(text));
+  ])('abbreviates %s', (value, text) => expect(short(value)).toBe(text));
 
   test.each([
     [0, '0 B'],
@@ -26,7 +26,7 @@ describe('figures', () => {
     [300 * 1000 ** 3, '300 GB'],
     [5 * 1000 ** 4, '5.00 TB'],
     [undefined, '–'],
-  ])('bytes %s', (value, text) => expect(bytes(value)).toBe(text));
+  ])('formats %s bytes', (value, text) => expect(bytes(value)).toBe(text));
 
   test.each([
     [0, '0 ms'],
@@ -36,22 +36,22 @@ describe('figures', () => {
     [1.25, '1.25 s'],
     [125, '2 min 5 s'],
     [undefined, '–'],
-  ])('seconds %s', (value, text) => expect(seconds(value)).toBe(text));
+  ])('formats %s seconds', (value, text) => expect(seconds(value)).toBe(text));
 
   test.each([
     [0.5, '0 s'],
     [59, '59 s'],
     [3600, '1 h'],
     [3 * 86_400 + 4 * 3600 + 59, '3 d 4 h'],
-  ])('duration %s', (value, text) => expect(duration(value)).toBe(text));
+  ])('formats a duration of %s s', (value, text) => expect(duration(value)).toBe(text));
 
-  test('counts and percentages', () => {
+  test('formats counts and percentages', () => {
     expect(count(1_234_567)).toBe('1,234,567');
     expect(percent(7.26)).toBe('7.26 %');
   });
 });
 
-describe('history', () => {
+describe('the chart history', () => {
   test('keeps the last rows, with gaps where a figure is missing', () => {
     const history = new History(3);
     for (let i = 1; i <= 5; i++) history.add(i, i === 4 ? { a: i } : { a: i, b: -i });

@@ -11,7 +11,7 @@ function tile(detections: number, pending: number, scrubbed: number): { value: s
   return integrityTile(parseMetrics(lines.join('\n')), 1000);
 }
 
-test('the tile shows the detections, a pending repair and the age of the last scrub', () => {
+test('the integrity tile shows the detections, a pending repair and the age of the last scrub', () => {
   expect(tile(0, 0, 0)).toEqual({ value: 'none found', note: 'no scrub since the start' });
   expect(tile(1, 1, 0).value).toBe('repairing');
   expect(tile(2, 0, 970)).toEqual({

@@ -19,8 +19,8 @@ async function all(chunks: readonly Uint8Array[]): Promise<unknown[]> {
   return values;
 }
 
-describe('JSON by lines', () => {
-  test('comes out the same however it is cut into chunks', async () => {
+describe('jsonLines', () => {
+  test('yields the same values for any chunk boundaries', async () => {
     const bytes = new TextEncoder().encode('{"a":"ü鍵"}\n\n{"b":[1,2]}\n{"last":true}');
     for (let size = 1; size <= bytes.length; size++) {
       const chunks: Uint8Array[] = [];
@@ -29,7 +29,7 @@ describe('JSON by lines', () => {
     }
   });
 
-  test('lets go of the stream when nobody wants more', async () => {
+  test('cancels the stream when the consumer stops reading', async () => {
     let isCancelled = false;
     const chunk = new TextEncoder().encode('1\n2\n3\n4\n');
     const endless = stream(Array<Uint8Array>(100).fill(chunk), () => (isCancelled = true));
@@ -37,7 +37,7 @@ describe('JSON by lines', () => {
     expect(isCancelled).toBe(true);
   });
 
-  test('that is none throws', async () => {
+  test('throws on malformed JSON', async () => {
     await expect(all([new TextEncoder().encode('{"a"\n')])).rejects.toThrow(SyntaxError);
   });
 });

@@ -54,14 +54,14 @@ function store(compacted = 0): Pick<Api, 'range' | 'watch'> {
 const revisions = (list: readonly (KeyValue | WatchEvent)[]): number[] =>
   list.map((one) => ('kv' in one ? one.kv : one).modRevision);
 
-describe('older versions', () => {
-  test('back to the creation', async () => {
+describe('older versions of a key', () => {
+  test('are listed back to its creation', async () => {
     const { versions, end } = await olderVersions(store(), put(40, 4, 20), 10);
     expect(revisions(versions)).toEqual([31, 30, 20]);
     expect(end).toBe('created');
   });
 
-  test('some at a time', async () => {
+  test('are paginated', async () => {
     const first = await olderVersions(store(), put(40, 4, 20), 2);
     expect(revisions(first.versions)).toEqual([31, 30]);
     expect(first.end).toBe('more');
@@ -70,36 +70,36 @@ describe('older versions', () => {
     expect(second.end).toBe('created');
   });
 
-  test('down to a compaction', async () => {
+  test('end at the compaction revision', async () => {
     const { versions, end } = await olderVersions(store(30), put(40, 4, 20), 10);
     expect(revisions(versions)).toEqual([31, 30]);
     expect(end).toBe('compacted');
   });
 
-  test('of the first version there are none', async () => {
+  test('are empty for the first version', async () => {
     expect(await olderVersions(store(), put(20, 1, 20), 10)).toEqual({ versions: [], end: 'created' });
   });
 
-  test('other errors are told', async () => {
+  test('propagate errors other than compaction', async () => {
     const range = async (): Promise<never> => Promise.reject(new ApiError('etcdserver: permission denied', 7));
     await expect(olderVersions({ range }, put(40, 4, 20), 10)).rejects.toThrow('permission denied');
   });
 });
 
-describe('earlier generations', () => {
-  test('end where the present one begins', async () => {
+describe('events of earlier generations of a key', () => {
+  test('end where the current generation begins', async () => {
     expect(revisions(await earlierGenerations(store(), KEY, 20, 10, 5000))).toEqual([8, 6, 5, 3]);
   });
 
-  test('of a key that is gone end when nothing more comes', async () => {
+  test('end after a quiet period if the key is deleted', async () => {
     expect(revisions(await earlierGenerations(store(), KEY, Infinity, 100, 30))).toEqual([40, 31, 30, 20, 8, 6, 5, 3]);
   });
 
-  test('are no more than asked for: the last ones', async () => {
+  test('are limited to the requested number, newest first', async () => {
     expect(revisions(await earlierGenerations(store(), KEY, 20, 2, 5000))).toEqual([8, 6]);
   });
 
-  test('begin after a compaction', async () => {
+  test('begin at the compaction revision', async () => {
     expect(revisions(await earlierGenerations(store(6), KEY, 20, 10, 5000))).toEqual([8, 6]);
   });
 });

@@ -7,7 +7,7 @@ import type { KeyValue } from '../../../src/ui/key-value.ts';
 const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString();
 const bytes = (key: string): Uint8Array => new TextEncoder().encode(key);
 
-test('the pages list each key or its folder once, with at most two ranges per entry', async () => {
+test('pagination lists each key or folder once, with at most two range requests per entry', async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = new SeededRandom(seed);
     // A size of 0 stands for a key.

@@ -6,7 +6,7 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const SECRET = storedObject({ apiVersion: 'v1', kind: 'Secret', name: 'db' });
 const ROLE = storedObject({ apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'Role', name: 'r' });
 
-describe('objects of Kubernetes in the page', () => {
+describe('Kubernetes objects in the dashboard', () => {
   test.each([
     ['/registry/secrets/shop/db', 'anything', true],
     ['/registry/secrets-store/x', 'anything', false],
@@ -15,11 +15,11 @@ describe('objects of Kubernetes in the page', () => {
     ['/x', JSON.stringify({ kind: 'Issuer', apiVersion: 'v1', ref: { kind: 'Secret' } }), false],
     ['/x', '{"kind":"Secret"', false],
     ['/registry/roles/shop/r', ROLE, false],
-  ])('%s: whether it is a Secret', (key, value, expected) => {
+  ])('isSecret classifies %s by key and value', (key, value, expected) => {
     expect(isSecret({ key: bytes(key), value: typeof value === 'string' ? bytes(value) : value })).toBe(expected);
   });
 
-  test('are named by their type on one line', () => {
+  test('are previewed by API version and kind', () => {
     expect(typeOf(ROLE)).toEqual({ apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'Role' });
     const kv = { key: bytes('k'), createRevision: 1, modRevision: 1, version: 1, lease: 0n, isSecret: false };
     expect(preview({ ...kv, value: ROLE }, 10)).toBe('rbac.authorization.k8s.io/v1 Role');

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { buckets, parseMetrics, total } from '#core/base/metrics-text.ts';
 import { increase, quantile, rate } from '../../../src/ui/readings.ts';
 
-describe('the text format of metrics', () => {
-  test('is read: labels with escapes, exponents, infinities, time stamps', () => {
+describe('the Prometheus text format', () => {
+  test('is parsed with escaped labels, exponents, infinities and timestamps', () => {
     const metrics = parseMetrics(
       [
         '# HELP a_total An example.',
@@ -27,7 +27,7 @@ describe('the text format of metrics', () => {
     expect([...metrics.keys()]).toEqual(['a_total', 'b', 'c', 'd']);
   });
 
-  test('is summed over the samples that are asked for', () => {
+  test('yields totals over the samples that match a filter', () => {
     const metrics = parseMetrics('a{m="Put"} 2\na{m="Range"} 3\na{m="Put"} 5');
     expect(total(metrics, 'a')).toBe(10);
     expect(total(metrics, 'a', ({ m }) => m === 'Put')).toBe(7);
@@ -35,7 +35,7 @@ describe('the text format of metrics', () => {
     expect(total(metrics, 'b')).toBeUndefined();
   });
 
-  test('of a histogram gives its buckets, of all its samples together', () => {
+  test('yields histogram buckets summed over label sets', () => {
     const metrics = parseMetrics(
       ['h_bucket{t="a",le="0.1"} 1', 'h_bucket{t="a",le="+Inf"} 4', 'h_bucket{t="b",le="0.1"} 2', 'h_count 7'].join(
         '\n',
@@ -55,7 +55,7 @@ describe('rates', () => {
     expect(rate(10, 10, 2)).toBe(0);
   });
 
-  test('begin anew where the server did', () => {
+  test('handle a counter reset', () => {
     expect(rate(1000, 8, 2)).toBe(4);
   });
 
@@ -69,7 +69,7 @@ describe('rates', () => {
 describe('quantiles', () => {
   const histogram = (rows: [number, number][]): Map<number, number> => new Map(rows);
 
-  test('lie within their bucket as the rank does', () => {
+  test('interpolate linearly within a bucket', () => {
     const counted = histogram([
       [0.1, 10],
       [0.2, 30],
@@ -81,7 +81,7 @@ describe('quantiles', () => {
     expect(quantile(0.1, counted)).toBeCloseTo(0.03);
   });
 
-  test('beyond the last bound are that bound', () => {
+  test('in the +Inf bucket are the last finite bound', () => {
     const counted = histogram([
       [0.1, 1],
       [0.2, 1],
@@ -100,12 +100,12 @@ describe('quantiles', () => {
     expect(quantile(0.5, counted)).toBeCloseTo(0.3);
   });
 
-  test('of nothing are unknown', () => {
+  test('of an empty histogram are undefined', () => {
     expect(quantile(0.5, histogram([]))).toBeUndefined();
     expect(quantile(0.5, histogram([[Infinity, 0]]))).toBeUndefined();
   });
 
-  test('agree with a slow count over many values', () => {
+  test('agree with the exact quantiles of many values', () => {
     const bounds = Array.from({ length: 100 }, (_, i) => (i + 1) / 100);
     const values = Array.from({ length: 5000 }, (_, i) => ((i * 7919) % 5000) / 5000);
     const counted = histogram([
@@ -118,7 +118,7 @@ describe('quantiles', () => {
     }
   });
 
-  test('between two readings count only what came in between, all of it after a restart', () => {
+  test('between two readings use only the increase, or everything after a counter reset', () => {
     const before = histogram([
       [0.1, 100],
       [Infinity, 100],

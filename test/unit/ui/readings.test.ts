@@ -25,8 +25,8 @@ function reading(seconds: number, ...lines: string[]): Reading {
   return { seconds, metrics: parseMetrics(lines.join('\n')), cluster: undefined };
 }
 
-describe('figures', () => {
-  test('of requests: by kind, and those that begin to be counted later', () => {
+describe('dashboard figures', () => {
+  test('give request rates by method, including counters that appear later', () => {
     const before = reading(100, 'grpc_server_msg_received_total{grpc_method="Put"} 10');
     const now = reading(
       102,
@@ -42,7 +42,7 @@ describe('figures', () => {
     expect(figures(now, { ...now, seconds: 104 }).row).toMatchObject({ requests: 0, failed: 0 });
   });
 
-  test('of latency: from the first histogram in which something was counted', () => {
+  test('take latency from the first histogram that has new observations', () => {
     const apply = (count: number): string[] => [
       `etcd_server_apply_duration_seconds_bucket{op="Put",le="0.1"} ${count}`,
       `etcd_server_apply_duration_seconds_bucket{op="Put",le="+Inf"} ${count}`,
@@ -64,20 +64,20 @@ describe('figures', () => {
     expect(called.row['p99']).toBeCloseTo(0.99);
   });
 
-  test('of members: how far behind, how large, how far away', () => {
+  test("give each member's lag, database size and round-trip time", () => {
     const unreachable: MemberView = { ...member('c', 0, 0), error: 'no answer' };
-    const { status: _, ...silent } = unreachable;
-    const view = cluster(member('a', 50, 48), member('b', 45, 40), silent);
+    const { status: _, ...withoutStatus } = unreachable;
+    const view = cluster(member('a', 50, 48), member('b', 45, 40), withoutStatus);
     const { row } = figures(undefined, { seconds: 1, metrics: undefined, cluster: view });
     expect(row[lagOf('a')]).toBe(2);
     expect(row[lagOf('b')]).toBe(10);
     expect(row[lagOf('c')]).toBeUndefined();
     expect(row[sizeOf('b')]).toBe(1040);
     expect(row[roundTripOf('b')]).toBe(0.002);
-    expect(lag(view, silent)).toBeUndefined();
+    expect(lag(view, withoutStatus)).toBeUndefined();
   });
 
-  test('are unknown when the server did not answer', () => {
+  test('are undefined if the server did not respond', () => {
     const before = reading(1, 'grpc_server_msg_received_total{grpc_method="Put"} 10');
     const { row } = figures(before, { seconds: 3, metrics: undefined, cluster: undefined });
     expect(row['requests']).toBeUndefined();

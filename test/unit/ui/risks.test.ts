@@ -12,7 +12,7 @@ function viewOf(revision: number, backedUp: number): ClusterView {
   return { ...cluster, members, revision, backups, gateway: true, authEnabled: false };
 }
 
-test("a follower's page reports a backup that stands still, but not a cached listing", () => {
+test("a follower's dashboard reports a stalled backup, but not a listing that is merely cached", () => {
   const [moving, stuck] = [new Risks(), new Risks()];
   let text = '';
   for (let now = 0; now <= 120; now += 2) {

@@ -1,4 +1,4 @@
-/** The archive on a thread of its own does what the one on this thread does, and what goes wrong there arrives here. */
+/** The archive in a worker thread behaves like the one on the main thread, and its errors reach the caller. */
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,8 +18,8 @@ const name = (index: number): string =>
     end: { index, term: 1, revision: index, timeMs: 1000 * index, mark: undefined },
   });
 const never = new AbortController().signal;
-/** More than is sent ahead of whoever reads it. */
-const LARGE_PIECES = 300;
+/** More chunks than are sent ahead of the reader. */
+const LARGE_CHUNKS = 300;
 
 let dir: string;
 let url: string;
@@ -36,59 +36,59 @@ afterEach(async () => {
   await rm(dir, { recursive: true });
 });
 
-function piece(at: number): Uint8Array {
+function chunk(at: number): Uint8Array {
   return new Uint8Array(64 * 1024).fill(at);
 }
 
 async function contentOf(index: number): Promise<Buffer> {
   const source = { store: await openObjectStore(url), key: undefined, signal: never };
-  const pieces = [];
-  for await (const part of readObject(source, name(index))) pieces.push(part);
-  return Buffer.concat(pieces);
+  const chunks = [];
+  for await (const part of readObject(source, name(index))) chunks.push(part);
+  return Buffer.concat(chunks);
 }
 
-test('writes what it is given at once, and what comes piece by piece', async () => {
+test('writes objects from both an array and an async stream of chunks', async () => {
   archive = await ArchiveThread.open({ url, key: undefined });
   const sizes = [await archive.write(name(1), [Uint8Array.of(97, 98), Uint8Array.of(99)], never)];
   let isEnded = false;
-  const pieces = async function* (): AsyncGenerator<Uint8Array> {
+  const chunks = async function* (): AsyncGenerator<Uint8Array> {
     try {
-      for (let at = 0; at < LARGE_PIECES; at++) yield await Promise.resolve(piece(at));
+      for (let at = 0; at < LARGE_CHUNKS; at++) yield await Promise.resolve(chunk(at));
     } finally {
       isEnded = true;
     }
   };
-  sizes.push(await archive.write(name(2), pieces(), never));
+  sizes.push(await archive.write(name(2), chunks(), never));
   expect(isEnded).toBe(true);
 
   expect((await contentOf(1)).toString()).toBe('abc');
-  const large = Buffer.concat(Array.from({ length: LARGE_PIECES }, (_, at) => piece(at)));
+  const large = Buffer.concat(Array.from({ length: LARGE_CHUNKS }, (_, at) => chunk(at)));
   expect((await contentOf(2)).equals(large)).toBe(true);
   const [found] = await archive.list(never);
   expect(found?.snapshots.map(({ bytes }) => bytes)).toEqual(sizes);
 });
 
-test('makes no object of a source that fails', async () => {
+test('creates no object if the source fails', async () => {
   archive = await ArchiveThread.open({ url, key: undefined });
   const failing = async function* (): AsyncGenerator<Uint8Array> {
-    yield await Promise.resolve(piece(1));
+    yield await Promise.resolve(chunk(1));
     throw new Error('the database is gone');
   };
   await expect(archive.write(name(1), failing(), never)).rejects.toThrow('the database is gone');
   expect(await archive.list(never)).toEqual([]);
-  expect(await archive.write(name(1), [piece(1)], never)).toBeGreaterThan(0);
+  expect(await archive.write(name(1), [chunk(1)], never)).toBeGreaterThan(0);
 });
 
-test('gives up at once when it is told to, and lets go of the source', async () => {
+test('rejects immediately on abort, and closes the source', async () => {
   archive = await ArchiveThread.open({ url, key: undefined });
   const abort = new AbortController();
   let release = (): void => {};
   const hasResumed = new Promise<void>((resolve) => (release = resolve));
   const slow = async function* (): AsyncGenerator<Uint8Array> {
     try {
-      yield piece(1);
+      yield chunk(1);
       abort.abort(new Error('the server stops'));
-      for (;;) yield await new Promise<Uint8Array>((resolve) => setTimeout(() => resolve(piece(2)), 5));
+      for (;;) yield await new Promise<Uint8Array>((resolve) => setTimeout(() => resolve(chunk(2)), 5));
     } finally {
       release();
     }
@@ -99,24 +99,24 @@ test('gives up at once when it is told to, and lets go of the source', async () 
   await expect(archive.list(abort.signal)).rejects.toThrow('the server stops');
 });
 
-test('goes on with another thread when one ends', async () => {
+test('starts a new worker thread after one exits', async () => {
   const started = new Promise<Worker>((resolve) => process.once('worker', resolve));
   archive = await ArchiveThread.open({ url, key: undefined });
   const endless = async function* (): AsyncGenerator<Uint8Array> {
-    for (;;) yield await new Promise<Uint8Array>((resolve) => setTimeout(() => resolve(piece(2)), 5));
+    for (;;) yield await new Promise<Uint8Array>((resolve) => setTimeout(() => resolve(chunk(2)), 5));
   };
   const writing = archive.write(name(1), endless(), never);
   void started.then((worker) => worker.terminate());
   await expect(writing).rejects.toThrow('has ended');
-  expect(await archive.write(name(2), [piece(1)], never)).toBeGreaterThan(0);
+  expect(await archive.write(name(2), [chunk(1)], never)).toBeGreaterThan(0);
   expect((await archive.list(never)).flatMap(({ snapshots }) => snapshots)).toHaveLength(1);
 });
 
-test('rejects with what is wrong with the place', async () => {
+test('rejects an invalid URL or a missing folder with a descriptive error', async () => {
   await expect(ArchiveThread.open({ url: 'ftp://host/x', key: undefined })).rejects.toThrow(
     /"ftp:.*is not a backup URL/,
   );
   archive = await ArchiveThread.open({ url: pathToFileURL(join(dir, 'no', 'such')).href, key: undefined });
-  await expect(archive.write(name(1), [piece(1)], never)).rejects.toThrow(/there is no folder .*no$/);
+  await expect(archive.write(name(1), [chunk(1)], never)).rejects.toThrow(/there is no folder .*no$/);
   expect(await readdir(dir)).toEqual([]);
 });

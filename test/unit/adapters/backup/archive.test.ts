@@ -7,7 +7,7 @@ import { MemoryStore } from './memory-store.ts';
 
 const never = new AbortController().signal;
 
-test('a place that cannot even be opened is given up on, and never opened twice at a time', async () => {
+test('times out if opening the destination hangs, and never opens it twice concurrently', async () => {
   const clock = new ManualClock();
   const openings: PromiseWithResolvers<ObjectStore>[] = [];
   const openStore = (): Promise<ObjectStore> => {
@@ -27,11 +27,11 @@ test('a place that cannot even be opened is given up on, and never opened twice 
     expect(await Promise.all(failures)).toEqual(Array(2).fill('Error: no answer within 60 s'));
   }
   expect(openings).toHaveLength(1);
-  // The end of the server does not wait for it.
+  // A shutdown does not wait for it.
   await archive.close();
 });
 
-test('goes on with a place that answers at last', async () => {
+test('recovers once a hanging destination responds', async () => {
   const clock = new ManualClock();
   const store = new MemoryStore(new SeededRandom(1));
   store.heal();

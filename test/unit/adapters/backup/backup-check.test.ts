@@ -14,7 +14,7 @@ import { MemoryStore } from './memory-store.ts';
 import { History, restorableTo, TestMember } from './test-member.ts';
 
 const { signal } = new AbortController();
-/** No removal or merge is due by itself. */
+/** No deletion or merge becomes due during a test. */
 const SETTINGS = { mergeMs: 3_600_000, snapshotMs: 3_600_000, keepMs: 3_600_000 };
 
 function memberOf(history: History, store: MemoryStore): TestMember {
@@ -31,7 +31,7 @@ function checkOf(member: TestMember, store: ObjectStore, keyId = 'plain') {
   return { clock, problems: async () => (await check.run(signal)).map(({ name }) => name) };
 }
 
-async function backedUp(store = MemoryStore.reliable(), history = new History('a')) {
+async function withBackup(store = MemoryStore.reliable(), history = new History('a')) {
   const leader = memberOf(history, store);
   const commit = async (): Promise<void> => {
     history.commit();
@@ -43,24 +43,27 @@ async function backedUp(store = MemoryStore.reliable(), history = new History('a
   return { store, history, leader, commit };
 }
 
-test.for(['', 'snapshot-', 'log-'])('the writer finds the objects "%s" removed, and replaces them', async (part) => {
-  const { store, history, leader } = await backedUp();
-  const { problems } = checkOf(leader, store);
-  expect(await problems()).toEqual([]);
-  store.removeAll(part);
-  expect(await problems()).toEqual(['incomplete']);
-  await until('a new snapshot', async () => (await restorableTo(store)) === history.last);
-  expect([await problems(), leader.writer.totals.losses]).toEqual([[], 1]);
-});
+test.for(['', 'snapshot-', 'log-'])(
+  'the writer\'s check detects that objects matching "%s" were deleted, and replaces them',
+  async (part) => {
+    const { store, history, leader } = await withBackup();
+    const { problems } = checkOf(leader, store);
+    expect(await problems()).toEqual([]);
+    store.removeAll(part);
+    expect(await problems()).toEqual(['incomplete']);
+    await until('a new snapshot', async () => (await restorableTo(store)) === history.last);
+    expect([await problems(), leader.writer.totals.losses]).toEqual([[], 1]);
+  },
+);
 
-test('the writer finds that a restore would choose another cluster', async () => {
-  const { store, leader } = await backedUp();
-  await backedUp(store, new History('b'));
+test("the writer's check detects that a restore would choose another cluster's backup", async () => {
+  const { store, leader } = await withBackup();
+  await withBackup(store, new History('b'));
   expect(await checkOf(leader, store).problems()).toEqual(['superseded']);
 });
 
-test('the writer finds the log of a cluster that was split off in its generation', async () => {
-  const { store, leader, commit } = await backedUp();
+test("the writer's check detects log objects of a diverged cluster in its own generation", async () => {
+  const { store, leader, commit } = await withBackup();
   const last = [...store.objects.keys()].filter((name) => name.includes('/log-')).at(-1) ?? '';
   const name = parseObjectName(last)!;
   store.objects.set(objectText({ ...name, end: { ...name.end, term: name.end.term + 1 } }), store.objects.get(last)!);
@@ -69,8 +72,8 @@ test('the writer finds the log of a cluster that was split off in its generation
   expect(await checkOf(leader, store).problems()).toEqual(['mixed']);
 });
 
-test('a follower finds another key, an empty destination and an outdated copy', async () => {
-  const { store, history, commit } = await backedUp();
+test("a follower's check detects a wrong key, an empty destination and an outdated copy", async () => {
+  const { store, history, commit } = await withBackup();
   const follower = memberOf(history, store);
   expect(await checkOf(follower, store, '0123456789abcdef').problems()).toEqual(['other-key']);
   const copy = MemoryStore.reliable();
@@ -84,7 +87,7 @@ test('a follower finds another key, an empty destination and an outdated copy', 
   expect(await Promise.all(checks.map(({ problems }) => problems()))).toEqual([[], ['behind']]);
 });
 
-test('the check of a folder creates nothing, and fails once its parent is gone', async () => {
+test('checking a folder destination creates nothing, and fails once its parent is gone', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'backup-check-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const follower = memberOf(new History('a'), MemoryStore.reliable());

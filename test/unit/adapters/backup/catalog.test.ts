@@ -12,7 +12,7 @@ import {
 import { objectText, type GenerationName } from '#adapters/backup/names.ts';
 import { findTarget, otherChoices, type Target } from '#adapters/backup/target.ts';
 
-/** Revisions are ten times the index, times a thousand times. */
+/** Parses `s10` or `l11-20` into an object. Its revision is 10 times the index, and its time 1,000 times. */
 function object(text: string): { name: string; bytes: number } {
   const [, number = '1', kind = '', from = '', to = '', time] =
     /^(?:(\d+):)?([sl])(\d+)(?:-(\d+))?(?:@(\d+))?$/.exec(text) ?? [];
@@ -28,8 +28,8 @@ function object(text: string): { name: string; bytes: number } {
 }
 
 const catalog = (...texts: readonly string[]): Generation[] => readCatalog(texts.map(object));
-const one = (...texts: readonly string[]): Generation => catalog(...texts)[0] as Generation;
-const short = (objects: readonly { readonly name: string }[]): string[] =>
+const generationOf = (...texts: readonly string[]): Generation => catalog(...texts)[0] as Generation;
+const shortNames = (objects: readonly { readonly name: string }[]): string[] =>
   objects.map(({ name }) => {
     const [, kind = '', ...numbers] = /\/(.).*?-(\d+)(?:-(\d{16}))?-/.exec(name) ?? [];
     return (
@@ -46,36 +46,36 @@ function expiredWhileRunning(generations: readonly Generation[], own: Generation
   const written = generations.find(({ name }) => name.number === own.number);
   const end = written && lastRestorePoint(written);
   const observed = end && { index: end.index, agoMs: rules.nowMs - end.timeMs, term: end.term };
-  return short(expired(generations, own, { ...rules, observed }));
+  return shortNames(expired(generations, own, { ...rules, observed }));
 }
 
-describe('what can be restored', () => {
-  test('the log behind a snapshot, up to the first gap', () => {
-    const chain = newestChain(one('s10', 'l1-10', 'l11-12', 'l13-20', 'l22-30'));
-    expect(short(chain?.logs ?? [])).toEqual(['l11-12', 'l13-20']);
+describe('choosing what to restore', () => {
+  test('the newest chain is a snapshot plus the log objects up to the first gap', () => {
+    const chain = newestChain(generationOf('s10', 'l1-10', 'l11-12', 'l13-20', 'l22-30'));
+    expect(shortNames(chain?.logs ?? [])).toEqual(['l11-12', 'l13-20']);
     expect(chain?.end.index).toBe(20);
-    expect(lastRestorePoint(one('s10', 'l22-30'))?.index).toBe(30);
+    expect(lastRestorePoint(generationOf('s10', 'l22-30'))?.index).toBe(30);
   });
 
-  test('of entries that two have written, those of whom it was earlier', () => {
-    const chain = newestChain(one('s10', 'l11-15@15000', 'l11-40@99000', 'l16-50@50000'));
-    expect(short(chain?.logs ?? [])).toEqual(['l11-15', 'l16-50']);
+  test('of overlapping log objects from two writers, the one written earlier is used', () => {
+    const chain = newestChain(generationOf('s10', 'l11-15@15000', 'l11-40@99000', 'l16-50@50000'));
+    expect(shortNames(chain?.logs ?? [])).toEqual(['l11-15', 'l16-50']);
   });
 
-  test('a revision, from the snapshot before it', () => {
+  test('a revision is restored from the last snapshot before it', () => {
     const generations = catalog('s10', 'l11-20', 'l21-30', 's25', 'l31-40');
     const chain = findTarget(generations, { revision: 205 });
-    expect(short([chain.snapshot, ...chain.logs])).toEqual(['s10', 'l11-20', 'l21-30']);
-    expect(short([findTarget(generations, { revision: 260 }).snapshot])).toEqual(['s25']);
-    expect(short([findTarget(generations, { revision: 100 }).snapshot])).toEqual(['s10']);
+    expect(shortNames([chain.snapshot, ...chain.logs])).toEqual(['s10', 'l11-20', 'l21-30']);
+    expect(shortNames([findTarget(generations, { revision: 260 }).snapshot])).toEqual(['s25']);
+    expect(shortNames([findTarget(generations, { revision: 100 }).snapshot])).toEqual(['s10']);
     for (const revision of [99, 401]) expect(() => findTarget(generations, { revision })).toThrow('does not hold');
   });
 
-  test('a time, and the newest state', () => {
+  test('a time is restored from the generation that covers it, and the default is the newest state', () => {
     const generations = catalog('s10', 'l11-20', 'l21-30', '2:s5@50000', '2:l6-9@60000');
     const at = (timeMs?: number): string[] => {
       const { snapshot, logs } = findTarget(generations, { timeMs });
-      return short([snapshot, ...logs]);
+      return shortNames([snapshot, ...logs]);
     };
     expect(at(15_000)).toEqual(['s10', 'l11-20']);
     expect(at(49_999)).toEqual(['s10', 'l11-20', 'l21-30']);
@@ -84,7 +84,7 @@ describe('what can be restored', () => {
     expect(() => at(9_999)).toThrow('does not hold');
   });
 
-  test('of a cluster that went on while a copy of it was tried, not the copy', () => {
+  test('a cluster that kept running is preferred to a test restore of it', () => {
     const generations = catalog('s10', 'l11-20', 'l21-30', '2:s5@15000', '2:l6-9@16000');
     const from = (target: Target): [number, number[]] => {
       const chain = findTarget(generations, target);
@@ -101,7 +101,7 @@ describe('what can be restored', () => {
     expect(from({ generation: 'g00000002' })).toEqual([2, []]);
   });
 
-  test('another choice is told of where it may have been meant', () => {
+  test('other generations are reported as alternatives if the operator may have meant them', () => {
     const others = (generations: readonly Generation[], target: Target): string[] =>
       otherChoices(generations, target, findTarget(generations, target)).map(({ end }) => `${end.revision}`);
     const lostAndEmpty = catalog('s10', 'l11-30', '2:s1@50000', '2:l2-15@60000');
@@ -113,38 +113,41 @@ describe('what can be restored', () => {
     expect(others(oneAfterTheOther, { revision: 200 })).toEqual([]);
   });
 
-  test('a generation without a snapshot is passed over', () => {
+  test('a generation without a snapshot is skipped', () => {
     expect(findTarget(catalog('s10', '2:l1-9'), {}).generation.name.number).toBe(1);
     expect(() => findTarget(catalog('2:l1-9'), {})).toThrow('not complete yet');
     expect(() => findTarget([], {})).toThrow('no backup found');
   });
 });
 
-describe('what becomes one, and what goes', () => {
-  test('the objects of an hour that is over become one', () => {
-    const generation = one('s1', 'l2-3', 'l4-5', 'l6-7', 'l9-10', 'l11-12', 'l13-14');
+describe('merging and retention', () => {
+  test('consecutive log objects of a completed period are merged', () => {
+    const generation = generationOf('s1', 'l2-3', 'l4-5', 'l6-7', 'l9-10', 'l11-12', 'l13-14');
     const runs = mergeable(generation, { periodMs: 5000, nowMs: 14_500, bytesMax: 1000 });
-    expect(runs.map(short)).toEqual([['l4-5', 'l6-7']]);
+    expect(runs.map(shortNames)).toEqual([['l4-5', 'l6-7']]);
     const longer = mergeable(generation, { periodMs: 8000, nowMs: 16_500, bytesMax: 1000 });
-    expect(longer.map(short)).toEqual([
+    expect(longer.map(shortNames)).toEqual([
       ['l2-3', 'l4-5', 'l6-7'],
       ['l9-10', 'l11-12', 'l13-14'],
     ]);
-    expect(mergeable(generation, { periodMs: 8000, nowMs: 16_500, bytesMax: 250 }).map(short)).toEqual([
+    expect(mergeable(generation, { periodMs: 8000, nowMs: 16_500, bytesMax: 250 }).map(shortNames)).toEqual([
       ['l2-3', 'l4-5'],
       ['l9-10', 'l11-12'],
     ]);
   });
 
-  test('an object whose content is in another one is not needed', () => {
-    expect(short(coveredLogs(one('l1-10', 'l1-3', 'l4-10', 'l5-12', 'l13-14')))).toEqual(['l1-3', 'l4-10']);
+  test('a log object that another one covers is redundant', () => {
+    expect(shortNames(coveredLogs(generationOf('l1-10', 'l1-3', 'l4-10', 'l5-12', 'l13-14')))).toEqual([
+      'l1-3',
+      'l4-10',
+    ]);
   });
 
-  test('of two with the same entries one stays', () => {
-    expect(coveredLogs(one('l1-3@1', 'l1-3@2'))).toHaveLength(1);
+  test('one of two log objects with the same entries is kept', () => {
+    expect(coveredLogs(generationOf('l1-3@1', 'l1-3@2'))).toHaveLength(1);
   });
 
-  test('what is kept of a time and of a number', () => {
+  test('objects expire by retention time and by snapshot count', () => {
     const generations = catalog('s10', 'l11-20', 's20', 'l21-30', 's30', 'l31-40', '2:s1@50000');
     const [first, own] = generations.map(({ name }) => name) as [GenerationName, GenerationName];
     const gone = (nowMs: number, keepMs: number, keepSnapshots = 0): string[] =>
@@ -155,33 +158,33 @@ describe('what becomes one, and what goes', () => {
     // The 10 s between the two generations are unverified, and do not count.
     expect(gone(60_000, 35_000)).toEqual([]);
     expect(gone(60_000, 0)).toEqual(['l11-20', 'l21-30', 'l31-40', 's10', 's20', 's30']);
-    // The number is for the own generation: that before may be the only one with the data.
+    // The snapshot count applies only to the current generation: the previous one may be the only one with the data.
     expect(gone(60_000, 100_000, 1)).toEqual([]);
-    // A member of the first cluster that wakes up leaves the second one's alone.
+    // A member of the first cluster that resumes does not delete the second cluster's objects.
     const rules = { nowMs: 10 ** 9, keepMs: 0, keepSnapshots: 1 };
-    expect(short(expired(generations, first, rules))).toEqual(['l11-20', 'l21-30', 's10', 's20']);
+    expect(shortNames(expired(generations, first, rules))).toEqual(['l11-20', 'l21-30', 's10', 's20']);
   });
 
-  test('a generation before is kept for as long as it has the state of a moment that is kept', () => {
+  test('an earlier generation is kept while it holds a restore point within the retention time', () => {
     const gone = (generations: readonly Generation[], own: number, nowMs: number): string[] =>
       expiredWhileRunning(
         generations,
         { number: own, tag: '00000000', key: 'plain' },
         { nowMs, keepMs: 10_000, keepSnapshots: 1 },
       );
-    // The first cluster goes on, and the second was restored to try that.
+    // The first cluster keeps running, and the second is a test restore.
     const beside = catalog('s10', 'l11-40', '2:s5@15000', '2:l6-9@16000');
     expect(gone(beside, 2, 45_000)).toEqual([]);
-    // Both have ended when a third one begins. Only the time that the third one has run shows how long ago that was.
+    // Both have stopped when a third one starts. Only the third one's running time shows how long ago that was.
     expect(gone(beside, 3, 90_000)).toEqual([]);
     expect(gone([...beside, ...catalog('3:s1@90000')], 3, 95_000)).toEqual([]);
     expect(gone([...beside, ...catalog('3:s1@90000')], 3, 101_000)).toEqual(['l11-40', 's10', 'l6-9', 's5']);
-    // The first snapshot may still be on its way.
+    // The first snapshot may still be uploading.
     const without = catalog('l1-20', 'l21-30', '2:s1@25000');
     expect(gone(without, 2, 35_000)).toEqual(['l1-20']);
   });
 
-  test('while a generation before is there, an own snapshot gets old enough to take its place', () => {
+  test('while an earlier generation exists, one snapshot of the current one is kept until it is old enough to replace it', () => {
     const own: GenerationName = { number: 2, tag: '00000000', key: 'plain' };
     const gone = (nowMs: number, ...texts: readonly string[]): string[] =>
       expiredWhileRunning(catalog(...texts), own, { nowMs, keepMs: 10_000, keepSnapshots: 1 });
@@ -189,7 +192,7 @@ describe('what becomes one, and what goes', () => {
     expect(gone(24_000, 's10', '2:s1@20000', ...later)).toEqual(['s2']);
     expect(gone(30_000, 's10', '2:s1@20000', '2:s3@29000')).toEqual(['s10']);
     expect(gone(30_000, '2:s1@20000', '2:s3@29000')).toEqual(['s1']);
-    // The cluster before goes on: there is always one, and never the whole log since the first.
+    // The earlier cluster keeps running: one old snapshot is always kept, but not the entire log since the first.
     expect(gone(31_000, 's10@31000', '2:s1@20000', '2:s3@29000', '2:s4@30000', '2:s5@31000')).toEqual(['s4']);
     expect(gone(39_000, 's10@39000', '2:s1@20000', '2:l2-3@29000', '2:s3@29000', '2:s9@39000')).toEqual(['l2-3', 's1']);
   });

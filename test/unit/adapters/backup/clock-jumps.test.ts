@@ -10,58 +10,61 @@ const JUMPS_MS = [5 * SECOND_MS, 3 * HOUR_MS, YEAR_MS].flatMap((byMs) => [byMs, 
 /** For tests that span days. */
 const COARSE_MS = HOUR_MS;
 
-describe.each(JUMPS_MS)('a clock that is off by %i ms for a while', (offsetMs) => {
-  /** A jump by seconds also makes the seconds around it ambiguous. */
-  function check(rig: ClockRig, [before, during, after]: readonly [Point[], Point[], Point[]]): void {
-    expect(rig.outcomes(before.slice(0, -6))).toEqual(['right']);
-    expect(rig.outcomes(after.slice(6))).toEqual(['right']);
-    const around = rig.outcomes([...before, ...during, ...after]);
-    expect(around.filter((outcome) => outcome !== 'refused')).toEqual(['right']);
-    expect(rig.restore({}).index).toBe(rig.history.last);
-    for (const { index } of during)
-      expect(rig.restore({ revision: index + 1 }).entries).toContainEqual(rig.history.entries[index - 1]);
-  }
-
-  test('in one process', async () => {
-    const [rig, machine] = [new ClockRig(SECOND_MS), { offsetMs: 0 }];
-    const { writer } = rig.lead(machine);
-    const before = await rig.write(20 * SECOND_MS);
-    machine.offsetMs = offsetMs;
-    const during = await rig.write(20 * SECOND_MS);
-    machine.offsetMs = 0;
-    check(rig, [before, during, await rig.write(20 * SECOND_MS)]);
-    expect(writer.totals.clockJumps).toBe(2);
-    expect(rig.lines.filter((line) => line.startsWith('the wall clock jumped'))).toHaveLength(2);
-  });
-
-  test('on another leader', async () => {
-    const rig = new ClockRig(SECOND_MS);
-    const [right, wrong] = [rig.lead({ offsetMs: 0 }), rig.start({ offsetMs })];
-    const before = await rig.write(20 * SECOND_MS);
-    wrong.lead();
-    const during = await rig.write(20 * SECOND_MS);
-    right.lead();
-    check(rig, [before, during, await rig.write(20 * SECOND_MS)]);
-    expect([wrong.writer.totals.clockJumps, right.writer.totals.clockJumps]).toEqual([1, 1]);
-  });
-
-  test('between two restarts', async () => {
-    const rig = new ClockRig(SECOND_MS);
-    const points: Point[][] = [];
-    // Longer than a small offset lasts, it would be a constant one: a restart hides the jump to it.
-    for (const [offset, seconds] of [
-      [0, 20],
-      [offsetMs, 3],
-      [0, 20],
-    ] as const) {
-      const member = rig.lead({ offsetMs: offset });
-      points.push(await rig.write(seconds * SECOND_MS));
-      await rig.stop(member);
-      await rig.idle(SECOND_MS);
+describe.each(JUMPS_MS)(
+  'a restore to a time is correct or refused if the clock is temporarily off by %i ms',
+  (offsetMs) => {
+    /** A jump by seconds also makes the seconds around it ambiguous. */
+    function check(rig: ClockRig, [before, during, after]: readonly [Point[], Point[], Point[]]): void {
+      expect(rig.outcomes(before.slice(0, -6))).toEqual(['right']);
+      expect(rig.outcomes(after.slice(6))).toEqual(['right']);
+      const around = rig.outcomes([...before, ...during, ...after]);
+      expect(around.filter((outcome) => outcome !== 'refused')).toEqual(['right']);
+      expect(rig.restore({}).index).toBe(rig.history.last);
+      for (const { index } of during)
+        expect(rig.restore({ revision: index + 1 }).entries).toContainEqual(rig.history.entries[index - 1]);
     }
-    check(rig, points as [Point[], Point[], Point[]]);
-  });
-});
+
+    test('within one process', async () => {
+      const [rig, machine] = [new ClockRig(SECOND_MS), { offsetMs: 0 }];
+      const { writer } = rig.lead(machine);
+      const before = await rig.write(20 * SECOND_MS);
+      machine.offsetMs = offsetMs;
+      const during = await rig.write(20 * SECOND_MS);
+      machine.offsetMs = 0;
+      check(rig, [before, during, await rig.write(20 * SECOND_MS)]);
+      expect(writer.totals.clockJumps).toBe(2);
+      expect(rig.lines.filter((line) => line.startsWith('the wall clock jumped'))).toHaveLength(2);
+    });
+
+    test('on another leader', async () => {
+      const rig = new ClockRig(SECOND_MS);
+      const [right, wrong] = [rig.lead({ offsetMs: 0 }), rig.start({ offsetMs })];
+      const before = await rig.write(20 * SECOND_MS);
+      wrong.lead();
+      const during = await rig.write(20 * SECOND_MS);
+      right.lead();
+      check(rig, [before, during, await rig.write(20 * SECOND_MS)]);
+      expect([wrong.writer.totals.clockJumps, right.writer.totals.clockJumps]).toEqual([1, 1]);
+    });
+
+    test('between two restarts', async () => {
+      const rig = new ClockRig(SECOND_MS);
+      const points: Point[][] = [];
+      // Any longer, a small offset would look constant, because a restart hides the jump.
+      for (const [offset, seconds] of [
+        [0, 20],
+        [offsetMs, 3],
+        [0, 20],
+      ] as const) {
+        const member = rig.lead({ offsetMs: offset });
+        points.push(await rig.write(seconds * SECOND_MS));
+        await rig.stop(member);
+        await rig.idle(SECOND_MS);
+      }
+      check(rig, points as [Point[], Point[], Point[]]);
+    });
+  },
+);
 
 test.each([
   ['just before', -30 * SECOND_MS, 10 * SECOND_MS],
@@ -76,7 +79,7 @@ test.each([
   expect(() => rig.restore({ timeMs })).toThrow('is ambiguous');
 });
 
-describe('retention', () => {
+describe('retention with clock jumps', () => {
   const oldestIndex = (rig: ClockRig): number | undefined => rig.generations[0]?.snapshots[0]?.end.index;
 
   /** The state of seven days ago is there, and that of nine days ago is not. */
@@ -105,7 +108,7 @@ describe('retention', () => {
     expectOneWeek(rig, points);
   });
 
-  test('adds up the time of short-lived processes, and so does the snapshot interval', async () => {
+  test('retention and the snapshot interval add up the running time of short-lived processes', async () => {
     const rig = new ClockRig(COARSE_MS);
     const points: Point[] = [];
     for (let run = 0; run < 44; run++) {
@@ -163,7 +166,7 @@ test('snapshots and merges go on after the clock was a year ahead', async () => 
   expect(rig.outcomes(after.slice(1))).toEqual(['right']);
 });
 
-test('no time after a jump is stored before the jump is', async () => {
+test('no timestamp after a clock jump is stored before the record of that jump', async () => {
   const [rig, machine] = [new ClockRig(SECOND_MS), { offsetMs: 0 }];
   rig.lead(machine);
   const before = await rig.write(3 * SECOND_MS);
@@ -176,7 +179,7 @@ test('no time after a jump is stored before the jump is', async () => {
   expect(rig.restore({}).index).toBe(rig.history.last);
 });
 
-test('a lasting jump is named in a warning, and the times that it skipped in the refusal', async () => {
+test('a restore warns about a lasting clock jump, and refuses the times that it skipped', async () => {
   const [rig, machine] = [new ClockRig(SECOND_MS), { offsetMs: 0 }];
   rig.lead(machine);
   await rig.write(5 * SECOND_MS);
@@ -192,7 +195,7 @@ test('a lasting jump is named in a warning, and the times that it skipped in the
   );
 });
 
-test('a generation that ends in the future hides neither the next one nor its times', async () => {
+test('a generation with timestamps in the future does not hide the next generation or its restore points', async () => {
   const rig = new ClockRig(SECOND_MS);
   for (const offsetMs of [0, YEAR_MS]) {
     const member = rig.lead({ offsetMs });
@@ -221,7 +224,7 @@ test('a test restore that only idles does not become the newest state', async ()
   expect(findTarget(rig.generations, {}).generation.name.number).toBe(1);
 });
 
-test('a leader that stops after a handover writes the rest of its own term, and nothing of the next', async () => {
+test('a leader that stops after a leadership transfer backs up the rest of its own term, and nothing of the next', async () => {
   const rig = new ClockRig(SECOND_MS);
   const member = rig.lead({ offsetMs: 0 });
   await rig.write(2 * SECOND_MS);
@@ -235,7 +238,7 @@ test('a leader that stops after a handover writes the rest of its own term, and 
 
 describe('a backup of an earlier release, whose clock was a year ahead once', () => {
   /** That release repeated its highest time, and wrote no clock records. */
-  async function spoiled(): Promise<{ rig: ClockRig; before: Point[]; after: Point[] }> {
+  async function legacyBackup(): Promise<{ rig: ClockRig; before: Point[]; after: Point[] }> {
     const [rig, machine] = [new ClockRig(COARSE_MS), { offsetMs: 0 }];
     const member = rig.lead(machine);
     const before = await rig.write(2 * DAY_MS);
@@ -254,14 +257,14 @@ describe('a backup of an earlier release, whose clock was a year ahead once', ()
     return { rig, before, after };
   }
 
-  test('has its newest state and its earlier times, and refuses the times that it lost', async () => {
-    const { rig, before, after } = await spoiled();
+  test('restores its newest state and the times before the jump, and refuses the times after it', async () => {
+    const { rig, before, after } = await legacyBackup();
     expect(rig.restore({}).index).toBe(rig.history.last);
     expect([rig.outcomes(before), rig.outcomes(after)]).toEqual([['right'], ['refused']]);
   });
 
-  test('is continued with the right time, and expires', async () => {
-    const { rig, before, after } = await spoiled();
+  test('is continued with the correct time, and eventually expires', async () => {
+    const { rig, before, after } = await legacyBackup();
     rig.lead({ offsetMs: 0 });
     const continued = await rig.write(2 * DAY_MS);
     const outcomes = [before, after.slice(0, -1), continued].map((points) => rig.outcomes(points));

@@ -1,4 +1,4 @@
-/** Writers with the default periods on virtual time, whose wall clocks a test sets. */
+/** Backup writers with the default periods on virtual time. The test sets their wall clocks. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { readCatalog, type Generation } from '#adapters/backup/catalog.ts';
 import { findTarget, type Target } from '#adapters/backup/target.ts';
@@ -90,7 +90,7 @@ export class ClockRig {
 
   async idle(forMs: number): Promise<void> {
     for (const untilMs = this.nowMs + forMs; this.nowMs < untilMs;) {
-      // A new writer's first turn is due at once.
+      // A new writer's first round is due immediately.
       this.#time.advance(0);
       await nextTurn();
       this.#time.advance(this.#settings.intervalMs);

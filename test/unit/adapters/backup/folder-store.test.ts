@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { openFolderStore } from '#adapters/backup/folder-store.ts';
 import { withTemporaryDirectory } from '#tools/cli/temporary-files.ts';
 
-test('a folder backup deletes only the old unfinished files that a member has named', () =>
+test('a folder backup deletes only old unfinished files whose names quorate generated', () =>
   withTemporaryDirectory('test', async (dir) => {
     const left = `.unfinished-${randomUUID()}`;
     const others = ['.unfinished-notes', `${left}.bak`];

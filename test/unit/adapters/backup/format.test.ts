@@ -26,15 +26,15 @@ function filled(length: number): Uint8Array {
   return new Uint8Array(length).fill(length % 251);
 }
 
-describe('batches', () => {
-  test('are read as they were written, in pieces of any size', () => {
+describe('backup log batches', () => {
+  test('round-trip when read in chunks of any size', () => {
     fc.assert(
       fc.property(
         entries,
         fc.integer({ min: 0, max: 2 ** 50 }),
         fc.integer({ min: 1, max: 900_000 }),
         (list, timeMs, size) => {
-          const bytes = Buffer.concat(written(list, timeMs));
+          const bytes = Buffer.concat(encodeBatches(list, timeMs));
           const read: Batch[] = [];
           const reader = new BatchReader();
           for (let at = 0; at < bytes.length; at += size) read.push(...reader.push(bytes.subarray(at, at + size)));
@@ -47,11 +47,11 @@ describe('batches', () => {
     );
   });
 
-  test('whatever is changed, reading ends, in nothing but a BatchError', () => {
+  test('either decode or throw BatchError after random corruption', () => {
     const change = fc.record({ at: fc.nat(), byte: fc.integer({ min: 0, max: 255 }) });
     fc.assert(
       fc.property(entries, fc.array(change, { minLength: 1, maxLength: 5 }), fc.nat(), (list, changes, cut) => {
-        const bytes = Buffer.concat(written(list, 1));
+        const bytes = Buffer.concat(encodeBatches(list, 1));
         for (const { at, byte } of changes) bytes[at % (bytes.length + 1)] = byte;
         readAll(bytes.subarray(0, cut % 2 === 0 ? bytes.length : cut % (bytes.length + 1)));
       }),
@@ -73,7 +73,7 @@ describe('batches', () => {
     }
   }
 
-  function written(list: readonly Entry[], timeMs: number): Uint8Array[] {
+  function encodeBatches(list: readonly Entry[], timeMs: number): Uint8Array[] {
     const writer = new BatchWriter();
     for (const entry of list) writer.add(entry);
     return writer.finish(timeMs);
@@ -84,7 +84,7 @@ describe('batches', () => {
   }
 });
 
-describe('names', () => {
+describe('backup object names', () => {
   const safe = fc.integer({ min: 0, max: 2 ** 53 - 1 });
   const hex = (length: number): fc.Arbitrary<string> =>
     fc
@@ -98,7 +98,7 @@ describe('names', () => {
   const mark = fc.option(fc.record({ index: safe, hash: hex(16) }), { nil: undefined });
   const end = fc.record({ index: safe, term: safe, revision: safe, timeMs: safe, mark });
 
-  test('say what the object is', () => {
+  test('round-trip with their kind, generation and position', () => {
     fc.assert(
       fc.property(generation, end, fc.option(safe), (of, last, first) => {
         const name: ObjectName =
@@ -110,7 +110,7 @@ describe('names', () => {
     );
   });
 
-  test('other files are none of a backup', () => {
+  test('are not parsed from unrelated file names', () => {
     const good = 'g00000001-0123abcd-plain/snapshot-0000000000000007-2-5-1700000000000-none';
     expect(parseObjectName(good)?.end.index).toBe(7);
     for (const text of [
@@ -133,19 +133,20 @@ describe('sealed objects', () => {
   test.each([
     ['plain', undefined],
     ['encrypted', KEY],
-  ])('%s ones are opened as they were closed', async (_name, key) => {
+  ])('%s objects round-trip through seal and unseal', async (_name, key) => {
     for (const content of [Buffer.alloc(0), Buffer.from('hello'), large]) {
-      const sealed = await gathered(seal('log-1', key, [content]));
-      expect(Buffer.compare(await gathered(unseal('log-1', key, pieces(sealed, 100_000))), content)).toBe(0);
+      const sealed = await collect(seal('log-1', key, [content]));
+      expect(Buffer.compare(await collect(unseal('log-1', key, inChunks(sealed, 100_000))), content)).toBe(0);
     }
   });
 
   test.each([
     ['plain', undefined],
     ['encrypted', KEY],
-  ])('a changed, cut, longer or moved one is noticed: %s', async (_name, key) => {
-    const sealed = await gathered(seal('log-1', key, [large]));
-    const open = (bytes: Buffer, name = 'log-1'): Promise<Buffer> => gathered(unseal(name, key, pieces(bytes, 50_000)));
+  ])('a modified, truncated, extended or renamed object is detected: %s', async (_name, key) => {
+    const sealed = await collect(seal('log-1', key, [large]));
+    const open = (bytes: Buffer, name = 'log-1'): Promise<Buffer> =>
+      collect(unseal(name, key, inChunks(bytes, 50_000)));
     for (const at of [3, 8, 9, 12, 27, 40, 1_000_000, sealed.length - 1]) {
       const changed = Buffer.from(sealed);
       changed[at] = (changed[at] ?? 0) ^ 1;
@@ -157,21 +158,21 @@ describe('sealed objects', () => {
     await expect(open(sealed, 'log-2')).rejects.toThrow(SealError);
   });
 
-  test('says which key is wrong, and shows nothing of the content', async () => {
+  test('an encrypted object hides its content, and reports a wrong key', async () => {
     const secret = Buffer.from('the password of root');
-    const sealed = await gathered(seal('x', KEY, [secret]));
+    const sealed = await collect(seal('x', KEY, [secret]));
     expect(sealed.includes('password')).toBe(false);
-    await expect(gathered(unseal('x', OTHER_KEY, pieces(sealed, 10)))).rejects.toThrow('another key');
-    await expect(gathered(unseal('x', undefined, pieces(sealed, 10)))).rejects.toThrow('its key is needed');
-    const plain = await gathered(seal('x', undefined, [secret]));
-    await expect(gathered(unseal('x', KEY, pieces(plain, 10)))).rejects.toThrow('is not encrypted');
+    await expect(collect(unseal('x', OTHER_KEY, inChunks(sealed, 10)))).rejects.toThrow('another key');
+    await expect(collect(unseal('x', undefined, inChunks(sealed, 10)))).rejects.toThrow('its key is needed');
+    const plain = await collect(seal('x', undefined, [secret]));
+    await expect(collect(unseal('x', KEY, inChunks(plain, 10)))).rejects.toThrow('is not encrypted');
   });
 
-  async function* pieces(bytes: Buffer, size: number): AsyncGenerator<Uint8Array> {
+  async function* inChunks(bytes: Buffer, size: number): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < bytes.length; at += size) yield await Promise.resolve(bytes.subarray(at, at + size));
   }
 
-  async function gathered(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
+  async function collect(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
     const all: Uint8Array[] = [];
     for await (const chunk of chunks) all.push(chunk);
     return Buffer.concat(all);

@@ -41,12 +41,12 @@ const SUCCESSOR: Written[] = [
   { first: 33, index: 33, term: 4, timeMs: 6000 },
 ];
 
-describe('a deposed leader writes into the old generation', () => {
+describe("the successor's state stays the newest if a deposed leader writes late", () => {
   test.each([
     ['a snapshot', LATE_SNAPSHOT],
     ['a log object', LATE_LOG],
     ['a log object, with a clock that is a year ahead', { ...LATE_LOG, timeMs: 365 * 86_400_000 }],
-  ])("%s: the newest state is the successor's", (_name, late) => {
+  ])('%s', (_name, late) => {
     const generations = readCatalog([
       ...generation(1, OLD, ...BEFORE_PAUSE, late),
       ...generation(2, NEW, ...SUCCESSOR),
@@ -57,18 +57,18 @@ describe('a deposed leader writes into the old generation', () => {
     expect(restoredIndex(generations, { timeMs: 3000 })).toBe(22);
   });
 
-  test('a snapshot, in a backup whose tags do not name the cluster', () => {
+  test('a snapshot, in a backup whose tags do not identify the cluster', () => {
     const old = generation(1, '046d76e0', ...BEFORE_PAUSE, LATE_SNAPSHOT);
     expect(restoredIndex(readCatalog([...old, ...generation(2, '8a6d1429', ...SUCCESSOR)]))).toBe(33);
   });
 
-  test('its first snapshot, under the number that the successor also chose', () => {
+  test('its first snapshot, under the same generation number as the successor', () => {
     expect(
       restoredIndex(readCatalog([...generation(1, NEW, LATE_SNAPSHOT), ...generation(1, OLD, ...SUCCESSOR)])),
     ).toBe(33);
   });
 
-  test("retention never removes the successor's generation in favour of the old one", () => {
+  test("and retention never deletes the successor's generation in favour of the old one", () => {
     const generations = readCatalog([
       ...generation(1, OLD, ...BEFORE_PAUSE, LATE_LOG),
       ...generation(2, NEW, ...SUCCESSOR),
@@ -81,19 +81,19 @@ describe('a deposed leader writes into the old generation', () => {
   });
 });
 
-describe('a cluster that keeps writing holds the newest state', () => {
+describe('a restore prefers a cluster that keeps writing', () => {
   const running = generation(1, OLD, ...BEFORE_PAUSE, LATE_LOG);
 
-  test('beside another cluster with a higher term and index', () => {
+  test('to another cluster with a higher term and index', () => {
     expect(restoredIndex(readCatalog([...running, ...generation(2, FOREIGN, ...SUCCESSOR)]))).toBe(25);
   });
 
   test.each([
-    ['its log begins anew', { index: 3, term: 2, revision: 22 }],
+    ['its log starts over', { index: 3, term: 2, revision: 22 }],
     ['it was forced from a copy of the disk', { index: 24, term: 3 }],
     ['its revision was raised', { index: 32, term: 4, revision: 1_000_000_050 }],
     ['it began empty', { index: 32, term: 4, revision: 1 }],
-  ])('beside a copy with the same cluster ID: %s', (_name, start) => {
+  ])('to a copy with the same cluster ID: %s', (_name, start) => {
     expect(restoredIndex(readCatalog([...running, ...generation(2, NEW, { ...start, timeMs: 5000 })]))).toBe(25);
   });
 });
@@ -103,7 +103,7 @@ test('a cluster that was restored under the same ID replaces the lost one, despi
   expect(restoredIndex(readCatalog([...generation(1, OLD, ...SUCCESSOR), ...restored]))).toBe(3);
 });
 
-test('leaders that alternate between two generations: a time is restored from the one that was written last', () => {
+test('if leaders alternate between two generations, a time is restored from the one that was written last', () => {
   const generations = readCatalog([
     ...generation(1, OLD, ...BEFORE_PAUSE, { first: 23, index: 30, term: 4, timeMs: 5000 }),
     ...generation(2, NEW, { index: 23, term: 3, timeMs: 4000 }, { index: 40, term: 5, timeMs: 7000 }),
@@ -120,7 +120,7 @@ describe('with real writers and correct clocks', () => {
     return member;
   }
 
-  test('a deposed leader uploads its last entries after its successor has begun a generation', async () => {
+  test('the newest state is restorable if a deposed leader uploads entries after its successor began a generation', async () => {
     const rig = new ClockRig(SECOND_MS);
     const deposed = await elect(rig);
     rig.history.commit();
@@ -206,7 +206,7 @@ describe('a clock goes back, and a later generation begins', () => {
     ['behind', -AHEAD_MS],
     ['ahead', AHEAD_MS],
   ])(
-    "the time for which a deposed leader wrote beside its successor counts once, with the successor's clock %s",
+    "time during which a deposed leader and its successor both wrote counts once for retention, with the successor's clock %s",
     (_name, byMs) => {
       const [written] = readCatalog([
         ...generation(1, OLD, point(21, 2, AHEAD_MS), { first: 22, ...point(22, 2, AHEAD_MS + 1000) }),
@@ -223,7 +223,7 @@ describe('a clock goes back, and a later generation begins', () => {
     },
   );
 
-  test("it also counts once if only the deposed leader's clock jumps", () => {
+  test("time during which two leaders both wrote counts once if only the deposed leader's clock jumps", () => {
     const jump = {
       ...point(22, 2, AHEAD_MS + 5000),
       kind: 'jump',

@@ -1,4 +1,4 @@
-/** What a writer does beside the log: old parts go, small ones become one, and what vanished is made up for. */
+/** The writer's background tasks: expiring old objects, merging small ones, and replacing missing ones. */
 import { expect, test } from 'vitest';
 import type { Generation } from '#adapters/backup/catalog.ts';
 import { parseObjectName } from '#adapters/backup/names.ts';
@@ -29,14 +29,14 @@ async function snapshotsOf(store: MemoryStore): Promise<number[]> {
   return (await list(store)).map(({ snapshots }) => snapshots.length);
 }
 
-function begin(history: History, store: MemoryStore, options: TestMemberOptions): TestMember {
+function startLeader(history: History, store: MemoryStore, options: TestMemberOptions): TestMember {
   const member = new TestMember(history, store, options);
   history.commit();
   member.lead();
   return member;
 }
 
-/** Commits until it is so. */
+/** Commits entries until `isDone` returns true. */
 async function write(
   what: string,
   history: History,
@@ -51,31 +51,31 @@ async function write(
   await until(what, step, WAIT_MS);
 }
 
-/** Some snapshots with the log between them, of a member that has ended. */
-async function writeSome(history: History, store: MemoryStore): Promise<void> {
-  const member = begin(history, store, { settings: { snapshotMs: 50, keepMs: HOUR_MS } });
+/** Writes several snapshots and the log between them, and then stops the member. */
+async function writeSnapshots(history: History, store: MemoryStore): Promise<void> {
+  const member = startLeader(history, store, { settings: { snapshotMs: 50, keepMs: HOUR_MS } });
   await write('snapshots', history, member, () => member.writer.totals.snapshots >= 3);
   await member.writer.stop();
 }
 
-test('a place that was full is written to again when old parts need not be kept any more', async () => {
+test('writing to a full destination resumes once old objects have expired', async () => {
   const [store, history] = [MemoryStore.reliable(), new History('a')];
-  await writeSome(history, store);
+  await writeSnapshots(history, store);
   store.bytesMax = store.bytes;
-  const member = begin(history, store, { settings: { snapshotMs: HOUR_MS, keepMs: 0 } });
-  await until('its end in the backup', async () => (await restorableTo(store)) === history.last, WAIT_MS);
+  const member = startLeader(history, store, { settings: { snapshotMs: HOUR_MS, keepMs: 0 } });
+  await until('the last entry in the backup', async () => (await restorableTo(store)) === history.last, WAIT_MS);
   expect(await snapshotsOf(store)).toEqual([1]);
   await member.writer.stop();
 });
 
-test('where no snapshot can be written, old parts go all the same, and the backup is not said to be well', async () => {
+test('old objects still expire while snapshots fail, and the backup is not reported as recovered', async () => {
   const [store, history, { lines, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
-  await writeSome(history, store);
+  await writeSnapshots(history, store);
   store.refused = '/snapshot-';
-  const member = begin(history, store, { settings: { snapshotMs: 50, keepMs: 0 }, logger });
+  const member = startLeader(history, store, { settings: { snapshotMs: 50, keepMs: 0 }, logger });
   await write('failures', history, member, () => member.writer.totals.failures >= 5);
   expect(lines).not.toContain(RECOVERED);
-  await until('old parts gone', async () => (await snapshotsOf(store)).join() === '1', WAIT_MS);
+  await until('the deletion of old objects', async () => (await snapshotsOf(store)).join() === '1', WAIT_MS);
   store.refused = undefined;
   await write('recovery', history, member, () => lines.includes(RECOVERED));
   expect(lines.filter((line) => line.startsWith('cannot write'))).toHaveLength(1);
@@ -83,29 +83,29 @@ test('where no snapshot can be written, old parts go all the same, and the backu
   await member.writer.stop();
 });
 
-test('a cluster that begins without data leaves the backup of the one before, however few snapshots it keeps', async () => {
+test("a cluster that starts empty keeps the previous cluster's backup, even with keepSnapshots of 1", async () => {
   const [store, lost, empty] = [MemoryStore.reliable(), new History('a'), new History('b')];
-  await writeSome(lost, store);
+  await writeSnapshots(lost, store);
   const [before = 0] = await snapshotsOf(store);
-  const member = begin(empty, store, { settings: { snapshotMs: 50, keepMs: HOUR_MS, keepSnapshots: 1 } });
+  const member = startLeader(empty, store, { settings: { snapshotMs: 50, keepMs: HOUR_MS, keepSnapshots: 1 } });
   await write('snapshots', empty, member, () => member.writer.totals.snapshots >= 3);
-  // The first one waits until it is old enough to take the place of those before.
-  await until('two of them', async () => (await snapshotsOf(store))[1] === 2, WAIT_MS);
+  // The first snapshot is kept until it is old enough to replace the earlier generation.
+  await until('two snapshots', async () => (await snapshotsOf(store))[1] === 2, WAIT_MS);
   expect(await snapshotsOf(store)).toEqual([before, 2]);
   await member.writer.stop();
 });
 
-test.each(['/snapshot-', '/log-', ''])('a new snapshot makes up for objects with "%s" that vanished', async (part) => {
+test.each(['/snapshot-', '/log-', ''])('a new snapshot is written if objects matching "%s" disappear', async (part) => {
   const [store, history, { lines, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
-  const member = begin(history, store, { settings: { snapshotMs: HOUR_MS, keepMs: HOUR_MS }, logger });
+  const member = startLeader(history, store, { settings: { snapshotMs: HOUR_MS, keepMs: HOUR_MS }, logger });
   const { writer } = member;
   await until('a snapshot', () => Promise.resolve(writer.totals.snapshots === 1), WAIT_MS);
   await write('a log', history, member, async () => (await list(store)).some(({ logs }) => logs.length > 0));
-  await until('all of it', () => Promise.resolve(writer.behindSeconds === 0), WAIT_MS);
+  await until('the backup to catch up', () => Promise.resolve(writer.behindSeconds === 0), WAIT_MS);
   store.removeAll(part);
   await until('another snapshot', () => Promise.resolve(writer.totals.snapshots === 2), WAIT_MS);
   await write('more', history, member, () => true);
-  await until('its end in the backup', async () => (await restorableTo(store)) === history.last, WAIT_MS);
+  await until('the last entry in the backup', async () => (await restorableTo(store)) === history.last, WAIT_MS);
   expect(lines.filter((line) => line.includes('objects of the backup are missing'))).toHaveLength(1);
   expect(writer.totals.snapshots).toBe(2);
   await writer.stop();
@@ -114,10 +114,10 @@ test.each(['/snapshot-', '/log-', ''])('a new snapshot makes up for objects with
 test.each([
   ['that is merged', 5],
   ['that is alone in its period', 1],
-])('a new snapshot makes up for a damaged log object %s, once', async (_what, count) => {
+])('exactly one new snapshot is written after a damaged log object %s', async (_what, count) => {
   const [store, history, { lines, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
   const settings = { snapshotMs: HOUR_MS, keepMs: HOUR_MS };
-  const first = begin(history, store, { settings: { ...settings, mergeMs: 1000 * HOUR_MS } });
+  const first = startLeader(history, store, { settings: { ...settings, mergeMs: 1000 * HOUR_MS } });
   await until('a snapshot', () => Promise.resolve(first.writer.totals.snapshots === 1), WAIT_MS);
   for (let i = 0; i < count; i++) {
     history.commit();
@@ -132,7 +132,7 @@ test.each([
   const clock = new NodeClock();
   clock.wallMs = () => Date.now() + 2000 * HOUR_MS;
   const later = { snapshotMs: Infinity, keepMs: Infinity, mergeMs: 1000 * HOUR_MS };
-  const { writer } = begin(history, store, { settings: later, clock, logger });
+  const { writer } = startLeader(history, store, { settings: later, clock, logger });
   await until('another snapshot', () => Promise.resolve(writer.totals.snapshots === 1), WAIT_MS);
   await writer.stop();
   expect(writer.totals).toMatchObject({ damagedObjects: 1, failures: 0, snapshots: 1 });
@@ -140,30 +140,33 @@ test.each([
   const states = (await listBackups({ store, key: undefined, check: true })).map(({ state }) => state);
   expect(states).toEqual([expect.stringContaining('damaged'), 'ok']);
   expect(await restorableTo(store)).toBe(history.last);
-  // The objects on either side of it are merged all the same.
+  // The objects on either side of it are still merged.
   expect((await list(store))[0]?.logs).toHaveLength(Math.min(count, 3) + 1);
 });
 
-test.each(['/snapshot-', '/log-', '/'])('a listing without "%s" is reported, and deletes nothing', async (part) => {
-  const rig = new ClockRig(HOUR_MS / 4, { snapshotMs: 2 * HOUR_MS, keepMs: 3 * HOUR_MS });
-  const { writer } = rig.lead({ offsetMs: 0 });
-  await rig.write(5 * HOUR_MS);
-  rig.store.unlisted = part;
-  const names = [...rig.store.objects.keys()];
-  await rig.write(5 * HOUR_MS);
-  expect(names.filter((name) => !rig.store.objects.has(name))).toEqual([]);
-  expect(writer.isListingIncomplete).toBe(true);
-  expect(writer.behindSeconds).toBeGreaterThan(3600);
-  expect(writer.totals.failures).toBeGreaterThan(0);
-  expect(rig.lines).toEqual([expect.stringContaining("the store's listing omits an object that exists")]);
+test.each(['/snapshot-', '/log-', '/'])(
+  'a listing that omits objects matching "%s" is reported, and causes no deletion',
+  async (part) => {
+    const rig = new ClockRig(HOUR_MS / 4, { snapshotMs: 2 * HOUR_MS, keepMs: 3 * HOUR_MS });
+    const { writer } = rig.lead({ offsetMs: 0 });
+    await rig.write(5 * HOUR_MS);
+    rig.store.unlisted = part;
+    const names = [...rig.store.objects.keys()];
+    await rig.write(5 * HOUR_MS);
+    expect(names.filter((name) => !rig.store.objects.has(name))).toEqual([]);
+    expect(writer.isListingIncomplete).toBe(true);
+    expect(writer.behindSeconds).toBeGreaterThan(3600);
+    expect(writer.totals.failures).toBeGreaterThan(0);
+    expect(rig.lines).toEqual([expect.stringContaining("the store's listing omits an object that exists")]);
 
-  rig.store.unlisted = undefined;
-  await rig.write(HOUR_MS);
-  expect([writer.isListingIncomplete, writer.behindSeconds]).toEqual([false, 0]);
-  expect(names.filter((name) => rig.store.objects.has(name))).toEqual([]);
-});
+    rig.store.unlisted = undefined;
+    await rig.write(HOUR_MS);
+    expect([writer.isListingIncomplete, writer.behindSeconds]).toEqual([false, 0]);
+    expect(names.filter((name) => rig.store.objects.has(name))).toEqual([]);
+  },
+);
 
-test('a store that never lists anything is noticed right after the first snapshot', async () => {
+test('a store whose listings are always empty is detected right after the first snapshot', async () => {
   const rig = new ClockRig(1000);
   rig.store.unlisted = '/';
   const { writer } = rig.lead({ offsetMs: 0 });
@@ -184,7 +187,7 @@ function damageNew(store: MemoryStore, matches: (name: string) => boolean): () =
 
 test('the last sound snapshot outlives its retention until a later one can be read back', async () => {
   const [store, history] = [MemoryStore.reliable(), new History('a')];
-  const member = begin(history, store, { settings: { snapshotMs: 50, keepMs: 1, mergeMs: 20 } });
+  const member = startLeader(history, store, { settings: { snapshotMs: 50, keepMs: 1, mergeMs: 20 } });
   const { totals } = member.writer;
   const heal = damageNew(store, (name) => name.includes('/snapshot-') && totals.snapshots > 0);
   const states = async (): Promise<string[]> =>
@@ -194,15 +197,15 @@ test('the last sound snapshot outlives its retention until a later one can be re
   await write('damaged snapshots', history, member, () => totals.damagedObjects >= 2);
   expect(store.objects.has(first)).toBe(true);
   heal();
-  await write('its removal', history, member, () => !store.objects.has(first));
+  await write('the deletion of the first snapshot', history, member, () => !store.objects.has(first));
   await member.writer.stop();
   expect(new Set(await states())).toEqual(new Set(['ok']));
 });
 
-test('log objects stay if the store damages the object that merges them', async () => {
+test('log objects are kept if the store damages the merged object', async () => {
   const [store, history] = [MemoryStore.reliable(), new History('a')];
   const settings = { snapshotMs: Infinity, keepMs: Infinity, mergeMs: 1000 * HOUR_MS };
-  const first = begin(history, store, { settings });
+  const first = startLeader(history, store, { settings });
   await write('log objects', history, first, async () => ((await list(store))[0]?.logs.length ?? 0) >= 3);
   await first.writer.stop();
   const parts = (await list(store))[0]?.logs ?? [];
@@ -215,7 +218,7 @@ test('log objects stay if the store damages the object that merges them', async 
   });
   const clock = new NodeClock();
   clock.wallMs = () => Date.now() + 2000 * HOUR_MS;
-  const { writer } = begin(history, store, { settings, clock });
+  const { writer } = startLeader(history, store, { settings, clock });
   await until('the failed merge', () => Promise.resolve(isMerged && writer.totals.failures > 0), WAIT_MS);
   await writer.stop();
   expect((await list(store))[0]?.logs.slice(0, parts.length)).toEqual(parts);

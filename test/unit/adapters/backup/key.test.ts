@@ -12,13 +12,13 @@ function keyFile(content: string): string {
   return join(dir, 'key');
 }
 
-test('a key of line ends only can decrypt an existing backup, but not encrypt', () => {
+test('a key file of only line endings can decrypt an existing backup, but cannot encrypt', () => {
   const file = keyFile('\r\n'.repeat(16));
   expect(readBackupKey(file).bytes).toHaveLength(0);
   expect(() => readEncryptionKey(file)).toThrow(`the key in ${file} is empty`);
 });
 
-test('a key whose 32nd byte happens to be a line end still encrypts', () => {
+test('a key whose 32nd byte is a newline can still encrypt', () => {
   const file = keyFile(`${'k'.repeat(31)}\n`);
   expect(readEncryptionKey(file)).toEqual(readBackupKey(file));
 });

@@ -5,7 +5,7 @@ import { ClockRig, SECOND_MS } from './clock-rig.ts';
 const recordKinds = (rig: ClockRig): string[] =>
   rig.generations.flatMap(({ clockRecords = [] }) => clockRecords.map(({ kind }) => kind));
 
-test('a member that learns of the last commit only by its election reports no clock jump (seed 9320)', async () => {
+test('a new leader that learns of the last commit only through its election reports no clock jump (seed 9320)', async () => {
   const rig = new ClockRig(SECOND_MS);
   const leader = rig.lead({ offsetMs: 0 });
   const follower = rig.start({ offsetMs: 0 });
@@ -23,7 +23,7 @@ test('a member that learns of the last commit only by its election reports no cl
   expect(rig.restore({ timeMs: leaderlessMs }).index).toBe(index);
 });
 
-test("a deposed leader's stamps do not hide the times of a successor whose clock is ahead", async () => {
+test("a deposed leader's timestamps do not hide the restore points of a successor whose clock is ahead", async () => {
   const rig = new ClockRig(SECOND_MS, { mergeMs: 10 * SECOND_MS });
   rig.lead({ offsetMs: 0 });
   const offsetMs = 5 * SECOND_MS;

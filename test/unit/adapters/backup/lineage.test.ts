@@ -45,24 +45,52 @@ const own = generation(1, [600, 500, OURS], [1000, 900, OURS]);
 const restored = generation(2, [4, RAISED + 900, THEIRS], [20, RAISED + 910, THEIRS]);
 
 test.each<[string, Generation[][], string | undefined]>([
-  ['no backup', [], undefined],
-  ['a backup that ends with the disk', [own], undefined],
-  ['a backup that ends before the WAL begins', [generation(1, [4, 1, OURS], [300, 200, OURS])], undefined],
-  ['a backup that is ahead', [generation(1, [600, 500, OURS], [1001, 900, OURS])], 'ahead 1'],
-  ['a backup from which the disk diverged', [generation(1, [600, 500, OURS], [900, 800, THEIRS])], 'ahead 1'],
-  ['a backup whose shared objects expired', [generation(1, [5000, 4000, OURS])], 'continued 1'],
-  ['a restored successor', [own, restored], 'continued 2'],
-  ['a restored successor after the own generation expired', [restored], 'continued 2'],
-  ['a successor restored to an older revision', [own, generation(2, [4, 600, THEIRS])], 'continued 2'],
-  ['a successor with another key', [own, generation(2, [1001, 900])], 'continued 2'],
-  ['an idle own generation with another key', [own, generation(2, [999, 900])], undefined],
+  ['no conflict without a backup', [], undefined],
+  ['no conflict with a backup that ends at the same entry as the disk', [own], undefined],
   [
-    'an unrelated later cluster',
+    'no conflict with a backup that ends before the WAL begins',
+    [generation(1, [4, 1, OURS], [300, 200, OURS])],
+    undefined,
+  ],
+  ['a backup that is ahead of the disk is a conflict', [generation(1, [600, 500, OURS], [1001, 900, OURS])], 'ahead 1'],
+  [
+    'a backup from which the disk has diverged is a conflict',
+    [generation(1, [600, 500, OURS], [900, 800, THEIRS])],
+    'ahead 1',
+  ],
+  [
+    'a backup that is so far ahead that the shared objects have expired is a conflict',
+    [generation(1, [5000, 4000, OURS])],
+    'continued 1',
+  ],
+  ['a later generation from a restore is a conflict', [own, restored], 'continued 2'],
+  [
+    "a later generation from a restore is a conflict even after the member's own has expired",
+    [restored],
+    'continued 2',
+  ],
+  [
+    'a later generation restored to an older revision is a conflict',
+    [own, generation(2, [4, 600, THEIRS])],
+    'continued 2',
+  ],
+  [
+    'a later generation with another key and newer entries is a conflict',
+    [own, generation(2, [1001, 900])],
+    'continued 2',
+  ],
+  ["no conflict with the member's own idle generation under another key", [own, generation(2, [999, 900])], undefined],
+  [
+    'no conflict with an unrelated later cluster',
     [own, generation(2, [4, 1, THEIRS], [700, 650, THEIRS], [9000, 8000, THEIRS])],
     undefined,
   ],
-  ['an earlier generation with higher revisions', [restored, generation(3, [1000, 900, OURS])], undefined],
-])('%s', async (_what, generations, expected) => {
+  [
+    'no conflict with an earlier generation that has higher revisions',
+    [restored, generation(3, [1000, 900, OURS])],
+    undefined,
+  ],
+])('data directory versus backup: %s', async (_what, generations, expected) => {
   expect(await conflictWith(generations)).toBe(expected);
 });
 
@@ -72,7 +100,7 @@ test("a restored member's own generation is no conflict once the WAL has been pu
   expect(await conflictWith([restored], {}, { ...disk, revision: RAISED + 909 })).toBe('continued 2');
 });
 
-test('a superseded generation counts again once it grows', async () => {
+test('a superseded generation is a conflict again once it grows', async () => {
   const name = restored[0]?.text ?? '';
   expect(await conflictWith([own, restored], { superseded: { [name]: 20 } })).toBeUndefined();
   expect(await conflictWith([own, restored], { superseded: { [name]: 19 } })).toBe('continued 2');

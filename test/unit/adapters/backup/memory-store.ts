@@ -2,12 +2,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ObjectMissing, type ObjectStore, type StoredObject } from '#adapters/backup/object-store.ts';
 import { SeededRandom } from '#core/base/random.ts';
 
-/** A store that is slow at times, fails before or after it has done what it was asked for, and can be away. */
+/** A store that is sometimes slow, fails before or after an operation takes effect, and can be unreachable. */
 export class MemoryStore implements ObjectStore {
   isAway = false;
-  /** More than so much does not fit in. */
+  /** The store's capacity. */
   bytesMax = Infinity;
-  /** Objects of which the names have this in them cannot be made. */
+  /** Creating an object whose name contains this fails. */
   refused: string | undefined;
   /** Listings omit the objects whose names contain this. */
   unlisted: string | undefined;
@@ -19,7 +19,7 @@ export class MemoryStore implements ObjectStore {
     this.#random = random;
   }
 
-  /** One that always does what it is asked for. */
+  /** A store without faults. */
   static reliable(): MemoryStore {
     const store = new MemoryStore(new SeededRandom(1));
     store.heal();
@@ -34,7 +34,7 @@ export class MemoryStore implements ObjectStore {
     return [...this.objects.values()].reduce((sum, { length }) => sum + length, 0);
   }
 
-  /** As somebody removes them who does not know what they are. */
+  /** Deletes objects as a careless operator would. */
   removeAll(part: string): void {
     for (const name of this.objects.keys()) if (name.includes(part)) this.objects.delete(name);
   }
@@ -44,7 +44,7 @@ export class MemoryStore implements ObjectStore {
     this.isAway = false;
   }
 
-  /** For a look at it in between. */
+  /** Suspends the faults, so that a test can inspect the store. */
   async whileWhole<T>(run: () => Promise<T>): Promise<T> {
     const [isFaulty, isAway] = [this.#isFaulty, this.isAway];
     this.heal();
@@ -103,6 +103,6 @@ export class MemoryStore implements ObjectStore {
     if (this.isAway) throw new Error('away');
     if (!this.#isFaulty) return;
     if (this.#random.below(10) === 0) await sleep(this.#random.below(30));
-    if (this.#random.below(25) === 0) throw new Error('the answer was lost');
+    if (this.#random.below(25) === 0) throw new Error('the response was lost');
   }
 }

@@ -50,7 +50,7 @@ function catalog(...written: readonly Written[]): Generation[] {
 
 const later = (...points: readonly Point[]): Written => ({ history: 'b', points });
 
-describe('findShadowing', () => {
+describe("findShadowing (an empty cluster's backup hides an earlier one with data)", () => {
   const shadowedNumber = (...written: readonly Written[]): number | undefined =>
     findShadowing(catalog(...written))?.shadowed.generation.name.number;
 
@@ -64,7 +64,7 @@ describe('findShadowing', () => {
     expect(shadowedNumber(ORIGINAL, newest)).toBe(1);
   });
 
-  test('accepts two generations that leaders began at the same time', () => {
+  test('accepts two generations that two leaders began concurrently', () => {
     const twins = catalog(later([9, 3, 3]), later([8, 2, 1], [14, 4, 4])).map((generation) => ({
       ...generation,
       name: { ...generation.name, number: 1 },
@@ -133,7 +133,7 @@ describe('compareWithBackup', () => {
     return `${comparison?.newer} ${comparison?.chain.generation.name.number}`;
   }
 
-  test('orders a survivor and its own generation by their logs', async () => {
+  test('decides by their logs whether a data directory or its own generation is newer', async () => {
     expect(await compare(catalog(ORIGINAL), ['a', 0, 9, 2])).toBe('backup 1');
     expect(await compare(catalog(ORIGINAL), ['a', 10, 12, 5])).toBe('backup 1');
     expect(await compare(catalog(ORIGINAL), ['a', 0, 28, 21])).toBe('directory 1');
@@ -144,7 +144,7 @@ describe('compareWithBackup', () => {
     expect(await compare(catalog(ORIGINAL, later([8, 2, 11], [9, 2, 12])), ['a', 0, 28, 21])).toBe('backup 2');
   });
 
-  test('does not prefer a restored directory for its raised revision', async () => {
+  test('does not prefer a restored directory merely for its bumped revision', async () => {
     const generations = catalog(ORIGINAL);
     const { text } = generations[0] as Generation;
     expect(await compare(generations, ['b', 0, 9, BUMP])).toBe('unknown 1');
@@ -152,7 +152,7 @@ describe('compareWithBackup', () => {
     expect(await compare(generations, ['b', 0, 9, BUMP], { [text]: 28 })).toBe('directory 1');
   });
 
-  test("names the survivor's generation, not that of a cluster that began empty", async () => {
+  test('compares a directory with its own generation, not with that of a cluster that began empty', async () => {
     expect(await compare(catalog(ORIGINAL, later([8, 2, 1])), ['a', 0, 9, 2])).toBe('backup 1');
   });
 

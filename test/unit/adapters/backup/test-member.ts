@@ -21,7 +21,7 @@ const SETTINGS: BackupSettings = {
   finishMs: 0,
 };
 
-/** What a cluster has committed. Each entry brings a revision. */
+/** A cluster's committed entries. Each entry creates one revision. */
 export class History {
   readonly entries: Entry[] = [];
   readonly clusterId: bigint;
@@ -45,7 +45,7 @@ export class History {
     return entry;
   }
 
-  /** Returns the term that begins. */
+  /** Returns the new term. */
   elect(): number {
     this.#term++;
     this.entries.push({ type: 0, term: this.#term, index: this.entries.length + 1, data: new Uint8Array(0) });
@@ -61,9 +61,9 @@ export interface TestMemberOptions {
 }
 
 export class TestMember implements BackedUpMember {
-  /** The last one in which it was elected. */
+  /** The last term in which this member was elected. */
   #electedIn = 0;
-  /** Entries up to here are on the disk no more. */
+  /** Entries up to this index have been purged from the WAL. */
   releasedIndex = 0;
   /** Later entries are applied, but not in the WAL yet. */
   durableIndex = Infinity;
@@ -94,7 +94,7 @@ export class TestMember implements BackedUpMember {
     return this.#history.clusterId;
   }
 
-  /** One that stands still does not know that another one was elected, until it applies that. */
+  /** A paused leader does not know of its successor until it applies the new term's entry. */
   get isLeading(): boolean {
     return this.#electedIn > 0 && this.applied().term === this.#electedIn;
   }
@@ -158,7 +158,7 @@ export class TestMember implements BackedUpMember {
   }
 }
 
-/** Up to which entry the newest generation can be restored. */
+/** The index up to which the newest generation can be restored. */
 export async function restorableTo(store: MemoryStore): Promise<number> {
   const newest = (await listBackup({ store, signal: new AbortController().signal })).at(-1);
   return (newest && newestChain(newest)?.end.index) ?? 0;

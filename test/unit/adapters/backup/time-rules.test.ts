@@ -43,33 +43,51 @@ const SET_BACK: Written = { hours: [10, 30, 15, 25] };
 const NEXT_LEADER: Written = { hours: [15, 19], terms: [2, 2], indexes: [5, 6] };
 
 const CASES: [name: string, first: Written, second: Written, rule: string, taken: 1 | 2 | 'refused'][] = [
-  ['overtaken: leaders alternate', DOWN, NEXT_LEADER, 'newest', 2],
-  ['not overtaken by another cluster', DOWN, { ...NEXT_LEADER, isOtherCluster: true }, 'covering', 1],
-  ['replaced: a successor ran during the downtime', DOWN, { hours: [15, 25], foundHour: 30 }, 'covering', 2],
-  ['ambiguous beside a covering generation', SET_BACK, RUNNING, 'ambiguous', 'refused'],
-  ['ambiguous beside a stopped generation', SET_BACK, { hours: [5] }, 'covering', 'refused'],
+  ['a later leader of the same cluster wins over the generation that was down', DOWN, NEXT_LEADER, 'newest', 2],
+  ['the covering generation wins over another cluster', DOWN, { ...NEXT_LEADER, isOtherCluster: true }, 'covering', 1],
+  ['a successor that ran during the downtime wins', DOWN, { hours: [15, 25], foundHour: 30 }, 'covering', 2],
+  ['an ambiguous time is refused even if another generation covers it', SET_BACK, RUNNING, 'ambiguous', 'refused'],
+  ['an ambiguous time is refused next to a stopped generation', SET_BACK, { hours: [5] }, 'covering', 'refused'],
   [
-    'repeated: the clock went back between the generations',
+    'a time is refused if the clock went back between the generations',
     RUNNING,
     { hours: [15, 25], foundHour: 30 },
     'repeated',
     'refused',
   ],
   [
-    'repeated: the clock went back in the first generation',
+    'a time is refused if the clock went back over it in the first generation',
     { hours: [10, 30, 12] },
     { hours: [15, 25] },
     'repeated',
     'refused',
   ],
-  ['not repeated: the second clock never came near', RUNNING, { hours: [5], foundHour: 30 }, 'covering', 1],
-  ['repeated downtime', DOWN, { hours: [5], foundHour: 30 }, 'repeated downtime', 'refused'],
-  ['covering: a copy runs beside the cluster', RUNNING, { hours: [15, 25] }, 'covering', 2],
-  ['covering: a test restore has ended', RUNNING, { hours: [15, 19] }, 'covering', 1],
-  ['covering: the second generation began later', RUNNING, { hours: [31, 40] }, 'covering', 1],
-  ['not covering: a deposed leader wrote late', RUNNING, NEXT_LEADER, 'newest', 2],
-  ['newest: the successor', { hours: [1, 5] }, { hours: [6, 7] }, 'newest', 2],
-  ['newest: the cluster outlived a test restore', { hours: [1, 9] }, { hours: [6, 7] }, 'newest', 1],
+  [
+    'the covering generation wins if the second clock never came near the time',
+    RUNNING,
+    { hours: [5], foundHour: 30 },
+    'covering',
+    1,
+  ],
+  [
+    'a time in a downtime is refused if the clock may have repeated it',
+    DOWN,
+    { hours: [5], foundHour: 30 },
+    'repeated downtime',
+    'refused',
+  ],
+  ['the later of two covering generations wins', RUNNING, { hours: [15, 25] }, 'covering', 2],
+  ['the covering generation wins over a test restore that has ended', RUNNING, { hours: [15, 19] }, 'covering', 1],
+  ['the covering generation wins over one that began later', RUNNING, { hours: [31, 40] }, 'covering', 1],
+  ['late writes of a deposed leader do not count as covering the time', RUNNING, NEXT_LEADER, 'newest', 2],
+  ['the successor wins if both generations ended before the time', { hours: [1, 5] }, { hours: [6, 7] }, 'newest', 2],
+  [
+    'the cluster that outlived a test restore wins if both ended before the time',
+    { hours: [1, 9] },
+    { hours: [6, 7] },
+    'newest',
+    1,
+  ],
 ];
 
 function expectDecision(names: readonly string[], rule: string, taken: number | 'refused'): void {
@@ -80,11 +98,11 @@ function expectDecision(names: readonly string[], rule: string, taken: number | 
   else expect(find()).toBe(taken);
 }
 
-test.each(CASES)('%s', (_name, first, second, rule, taken) => {
+test.each(CASES)('--at-time: %s', (_name, first, second, rule, taken) => {
   expectDecision([...objectNames(first, 0), ...objectNames(second, 1)], rule, taken);
 });
 
-test('stopped: a generation that saw the time wins, even with a gap in its log', () => {
+test('--at-time: a generation that ran at that time wins, even with a gap in its log', () => {
   const withGap = objectNames({ hours: [10, 25, 30] }, 0).toSpliced(1, 1);
   expectDecision([...withGap, ...objectNames({ hours: [5], foundHour: 30 }, 1)], 'newest', 1);
 });

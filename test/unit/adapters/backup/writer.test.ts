@@ -1,4 +1,7 @@
-/** Backups written by members that take turns, stand still and come back, into a store that fails, loses answers and is away at times. */
+/**
+ * Backups written by members that change leadership, pause and resume, into a store that fails, loses responses and is
+ * sometimes unreachable.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { latestChain, newestChain, type Chain } from '#adapters/backup/catalog.ts';
@@ -16,7 +19,7 @@ import { History, TestMember } from './test-member.ts';
 
 const call = { signal: new AbortController().signal };
 
-/** Every chain there is holds what was committed, and nothing else. Resolves to the end of the newest state. */
+/** Checks that every chain holds exactly what was committed. Resolves to the last index of the newest state. */
 async function checkAll(store: MemoryStore, histories: readonly History[]): Promise<number> {
   const lines = await listBackups({ store, key: undefined, check: true });
   expect(lines.filter(({ state }) => state !== 'ok')).toEqual([]);
@@ -53,34 +56,37 @@ function text({ index, term, data }: Entry): string {
 const SEEDS = Number(process.env['SEEDS'] ?? 6);
 const FIRST = Number(process.env['SEED'] ?? 1);
 
-test.each(Array.from({ length: SEEDS }, (_, i) => FIRST + i))('whatever happens, seed %i', async (seed) => {
-  const random = new SeededRandom(seed);
-  const store = new MemoryStore(random);
-  const history = new History('a');
-  const members = [1, 2, 3].map(() => new TestMember(history, store));
-  const lead = (): void => (members[random.below(3)] as TestMember).lead();
-  history.commit();
-  lead();
-  // Two that believe to lead before there is any backup would begin one each.
-  await until('a beginning', () => store.whileWhole(async () => (await checkAll(store, [history])) > 0));
-  for (let step = 0; step < 250; step++) {
-    for (let i = random.below(20); i > 0; i--) history.commit();
-    for (const member of members) if (random.below(4) > 0) member.apply();
-    if (random.below(25) === 0) lead();
-    if (random.below(30) === 0) store.isAway = !store.isAway;
-    if (seed % 2 === 0 && random.below(80) === 0) for (const member of members) member.releasedIndex = history.last;
-    await sleep(random.below(6));
-    if (step % 50 === 49) await store.whileWhole(() => checkAll(store, [history]));
-  }
-  store.heal();
-  lead();
-  for (const member of members) member.apply();
-  await until('the end in the backup', async () => (await checkAll(store, [history])) === history.last);
-  for (const { writer } of members) await writer.stop();
-  // Only who cannot know any more whether a backup is that of its own cluster begins another one.
-  if (seed % 2 === 1) expect((await listBackup({ store, ...call })).length).toBe(1);
-  expect(store.size).toBeLessThan(150);
-});
+test.each(Array.from({ length: SEEDS }, (_, i) => FIRST + i))(
+  'the backup holds exactly the committed entries under random faults and leader changes, seed %i',
+  async (seed) => {
+    const random = new SeededRandom(seed);
+    const store = new MemoryStore(random);
+    const history = new History('a');
+    const members = [1, 2, 3].map(() => new TestMember(history, store));
+    const lead = (): void => (members[random.below(3)] as TestMember).lead();
+    history.commit();
+    lead();
+    // Two leaders without an existing backup would each begin a generation.
+    await until('a first backup', () => store.whileWhole(async () => (await checkAll(store, [history])) > 0));
+    for (let step = 0; step < 250; step++) {
+      for (let i = random.below(20); i > 0; i--) history.commit();
+      for (const member of members) if (random.below(4) > 0) member.apply();
+      if (random.below(25) === 0) lead();
+      if (random.below(30) === 0) store.isAway = !store.isAway;
+      if (seed % 2 === 0 && random.below(80) === 0) for (const member of members) member.releasedIndex = history.last;
+      await sleep(random.below(6));
+      if (step % 50 === 49) await store.whileWhole(() => checkAll(store, [history]));
+    }
+    store.heal();
+    lead();
+    for (const member of members) member.apply();
+    await until('the last entry in the backup', async () => (await checkAll(store, [history])) === history.last);
+    for (const { writer } of members) await writer.stop();
+    // Only a leader that cannot verify that a backup is its own cluster's begins another generation.
+    if (seed % 2 === 1) expect((await listBackup({ store, ...call })).length).toBe(1);
+    expect(store.size).toBeLessThan(150);
+  },
+);
 
 test('a cluster with the same members and another history begins its own generation', async () => {
   const store = new MemoryStore(new SeededRandom(1));
@@ -90,13 +96,13 @@ test('a cluster with the same members and another history begins its own generat
     for (let count = 0; count < 20 + i; count++) history.commit();
     const member = new TestMember(history, store);
     member.lead();
-    await until('its end in the backup', async () => (await checkAll(store, histories)) === history.last);
+    await until('the last entry in the backup', async () => (await checkAll(store, histories)) === history.last);
     await member.writer.stop();
   }
   expect((await listBackup({ store, ...call })).length).toBe(2);
 });
 
-test('one that has led all along, as far as it knows, goes on where another one has begun anew meanwhile', async () => {
+test('a re-elected leader continues the generation that another leader began meanwhile', async () => {
   const store = new MemoryStore(new SeededRandom(1));
   store.heal();
   const history = new History('a');
@@ -104,10 +110,10 @@ test('one that has led all along, as far as it knows, goes on where another one 
   const lead = async (member: TestMember): Promise<void> => {
     history.commit();
     member.lead();
-    await until('its end in the backup', async () => (await checkAll(store, [history])) === history.last);
+    await until('the last entry in the backup', async () => (await checkAll(store, [history])) === history.last);
   };
   await lead(first);
-  // It cannot know any more that the backup is that of its own cluster.
+  // It can no longer verify that the backup is its own cluster's.
   second.releasedIndex = history.last + 1;
   await lead(second);
   expect((await listBackup({ store, ...call })).length).toBe(2);
@@ -115,7 +121,7 @@ test('one that has led all along, as far as it knows, goes on where another one 
   for (const { writer } of [first, second]) await writer.stop();
 });
 
-test('the newest generation is the newest state, also after one whose clock was ahead', async () => {
+test('the newest generation holds the newest state, even after a generation whose clock was ahead', async () => {
   const store = new MemoryStore(new SeededRandom(1));
   store.heal();
   const ahead = new NodeClock();
@@ -126,7 +132,7 @@ test('the newest generation is the newest state, also after one whose clock was 
     const settings = { keepMs: 7_200_000, snapshotMs: 7_200_000 };
     const member = new TestMember(history, store, { clock, settings });
     member.lead();
-    await until('a whole backup', () => Promise.resolve(member.writer.snapshotTimeSeconds > 0));
+    await until('a complete backup', () => Promise.resolve(member.writer.snapshotTimeSeconds > 0));
     await member.writer.stop();
   }
   const generations = await listBackup({ store, ...call });
@@ -134,7 +140,7 @@ test('the newest generation is the newest state, also after one whose clock was 
   expect(findTarget(generations, {}).generation).toBe(generations[1]);
 });
 
-test('says how much would be lost', async () => {
+test('behindSeconds reports how far the backup lags, and grows during an outage', async () => {
   const store = new MemoryStore(new SeededRandom(1));
   store.heal();
   const history = new History('a');
@@ -144,20 +150,20 @@ test('says how much would be lost', async () => {
   expect([member.writer.isWriting, member.writer.behindSeconds]).toEqual([false, 0]);
   member.lead();
   const { writer } = member;
-  await until('a whole backup', () => Promise.resolve(writer.snapshotTimeSeconds > 0 && writer.behindSeconds === 0));
+  await until('a complete backup', () => Promise.resolve(writer.snapshotTimeSeconds > 0 && writer.behindSeconds === 0));
   store.isAway = true;
   history.commit();
   member.apply();
-  await until('a gap that grows', () => Promise.resolve(writer.behindSeconds > 0.1 && writer.totals.failures > 1));
+  await until('a growing lag', () => Promise.resolve(writer.behindSeconds > 0.1 && writer.totals.failures > 1));
   store.isAway = false;
-  await until('a whole backup again', () => Promise.resolve(writer.behindSeconds === 0));
+  await until('a complete backup again', () => Promise.resolve(writer.behindSeconds === 0));
   history.commit();
   member.apply();
   await writer.stop();
   expect(await checkAll(store, [history])).toBe(history.last);
 });
 
-test('a leader that cannot apply what is committed is behind', async () => {
+test('behindSeconds grows while the leader cannot apply committed entries', async () => {
   const rig = new ClockRig(1000);
   const member = rig.lead({ offsetMs: 0 });
   await rig.write(3000);
@@ -175,7 +181,7 @@ test('a leader that cannot apply what is committed is behind', async () => {
   expect([member.writer.behindSeconds, successor.writer.behindSeconds]).toEqual([0, 30]);
 });
 
-test('a leader whose apply loop trails its commits under load is behind by no more than that', async () => {
+test('behindSeconds does not exceed the apply lag of a leader under load', async () => {
   const rig = new ClockRig(1000);
   const member = rig.lead({ offsetMs: 0 });
   for (let second = 0; second < 30; second++) {

@@ -33,7 +33,7 @@ test('v2 discovery in a variable is an error only if the member depends on it', 
   expect(withData).toMatchObject({ kind: 'run', warnings: [{ message: expect.stringContaining('v2 discovery') }] });
 });
 
-test('log options', () => {
+test('accepts the log level, output and rotation values that etcd accepts', () => {
   expect(config('', { ETCD_LOG_LEVEL: 'WARNING' }).log.level).toBe('warn');
   const journal = config('--log-outputs=systemd/journal --enable-log-rotation').log;
   expect([journal.outputs, journal.rotation]).toEqual([['stderr'], undefined]);
@@ -43,42 +43,42 @@ test('log options', () => {
   }
 });
 
-test('a weak cipher suite stays off', () => {
+test('a weak cipher suite is not enabled even if it is listed', () => {
   const ciphersOf = (names: string): string | undefined => config(`${TLS} --cipher-suites=${names}`).clientTls?.ciphers;
   expect(ciphersOf(`${STRONG},${WEAK}`)).toBe(ciphersOf(STRONG));
   expect(ciphersOf(WEAK)).toBe(ciphersOf('TLS_AES_128_GCM_SHA256'));
   expect(failure(`--cipher-suites=${WEAK} --tls-max-version=TLS1.2`).line).toContain('no client could connect');
 });
 
-test('a file restricts the common names of clients', () => {
+test('a configuration file can restrict the common names of client certificates', () => {
   const security = '{cert-file: c, key-file: k, allowed-cn: [a]}';
   const { clientTls } = fromFile(`listen-client-urls: https://127.0.0.1:1\nclient-transport-security: ${security}`);
   expect(clientTls?.allowedCommonNames).toEqual(['a']);
 });
 
-test('zero values that mean the default', () => {
+test('zero means the default for --warning-unary-request-duration and self-signed-cert-validity', () => {
   expect(config('--warning-unary-request-duration=0').warningUnaryRequestMs).toBe(300);
   const { peerTls } = fromFile('self-signed-cert-validity: 0\npeer-transport-security: {auto-tls: true}');
   expect(peerTls?.selfSigned?.validityYears).toBe(1);
 });
 
-test('repeated feature gates add up', () => {
+test('repeated --feature-gates flags accumulate', () => {
   const { featureGates } = config('--feature-gates=LeaseCheckpoint=true --feature-gates=InitialCorruptCheck=true');
   expect(featureGates).toMatchObject({ LeaseCheckpoint: true, InitialCorruptCheck: true });
 });
 
-test('a socket URL with one slash', () => {
+test('a Unix socket URL with a single slash is accepted', () => {
   expect(config('--listen-metrics-urls=unix:/run/a').listenMetricsUrls).toMatchObject([{ path: '/run/a' }]);
 });
 
 test.each([
   '--initial-advertise-peer-urls=http://[fd00::1]:1 --initial-cluster=default=http://[FD00:0::1]:1',
   '--initial-cluster-state=existing --initial-cluster=default=http://10.0.0.1:1,b=http://10.0.0.2:1',
-])('the own peer URL may be spelled differently: %s', (flags) => {
+])("the member's own peer URL may be spelled differently in --initial-cluster: %s", (flags) => {
   expect(config(flags).initialCluster[0]?.name).toBe('default');
 });
 
-test('an error names a no-break space', () => {
+test('errors point out a no-break space in flags, variables and files', () => {
   expect(failure(['--name\u00a0a']).line).toContain('no-break space (U+00A0)');
   expect(failure('', { ETCD_SNAPSHOT_COUNT: '5\u00a0' }).line).toContain('no-break space (U+00A0)');
   expect(fileFailure('# a\u00a0comment\nname: a\nmax-wals:\u00a05\n')).toContain('line 3 contains a no-break space');
@@ -93,7 +93,7 @@ test.each([
   ],
   ['data-dir: "a\nb\\\nc"\nname: \'d\'#e', 'data-dir: a bc\nname: d'],
   ['data-dir: .', 'data-dir: "."'],
-])("YAML that only Go's library reads: %j", (lenient, standard) => {
+])("non-standard YAML that Go's library accepts is accepted: %j", (lenient, standard) => {
   expect(fromFile(lenient)).toEqual(fromFile(standard));
 });
 
@@ -113,7 +113,7 @@ test.each(['v2-deprecation: never', 'experimental-compaction-batch-limit: many']
   },
 );
 
-test('a null item of a list is empty text, so a list of allowed names stays a restriction', () => {
+test('a null list item is an empty string, so that a list of allowed names still restricts', () => {
   const { peerTls } = fromFile('peer-transport-security:\n  cert-file: c\n  key-file: k\n  allowed-cn:\n  -\n');
   expect(peerTls?.allowedCommonNames).toEqual(['']);
 });

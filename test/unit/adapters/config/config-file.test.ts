@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { config, failure, FILE, fileFailure, fromFile, warnings } from './run.ts';
 
 describe('a configuration file', () => {
-  test('in YAML', () => {
+  test('is read from YAML', () => {
     const text = `
       name: n1
       data-dir: /data
@@ -25,31 +25,32 @@ describe('a configuration file', () => {
     });
   });
 
-  test('in JSON', () => expect(fromFile('{"name":"j",\n\t"data-dir":"d"}')).toMatchObject({ name: 'j', dataDir: 'd' }));
+  test('is read from JSON', () =>
+    expect(fromFile('{"name":"j",\n\t"data-dir":"d"}')).toMatchObject({ name: 'j', dataDir: 'd' }));
 
-  test.each(['', ' \n', '# nothing\n', 'null', '{}'])('empty as %j gives the defaults', (text) =>
+  test.each(['', ' \n', '# nothing\n', 'null', '{}'])('with the empty content %j gives the defaults', (text) =>
     expect(fromFile(text).name).toBe('default'),
   );
 
-  test('makes all other flags and variables moot', () => {
+  test('overrides all other flags and environment variables', () => {
     const env = { ETCD_NAME: 'e', ETCD_NOPE: 'x' };
     const flags = `--config-file=${FILE} --name=f --heartbeat-interval=50`;
     expect(config(flags, env, 'data-dir: d')).toMatchObject({ name: 'default', dataDir: 'd', heartbeatMs: 100 });
     expect(warnings(flags, env, 'data-dir: d')).toEqual([]);
   });
 
-  test('does not excuse a wrong flag', () => {
+  test('does not suppress the error for an invalid flag', () => {
     expect(failure(`--config-file=${FILE} --nope`, {}, 'name: x').exitCode).toBe(2);
     expect(failure(`--config-file=${FILE} --heartbeat-interval=x`, {}, 'name: x').exitCode).toBe(2);
   });
 
-  test('that cannot be read is named with the reason', () => {
+  test('that cannot be read is reported with its path and the cause', () => {
     const { line, exitCode } = failure('--config-file=/nonexistent');
     expect(line).toBe("--config-file /nonexistent: ENOENT: no such file or directory, open '/nonexistent'");
     expect(exitCode).toBe(1);
   });
 
-  test('listen-client-urls alone keeps the default of advertise-client-urls', () => {
+  test('with only listen-client-urls keeps the default of advertise-client-urls', () => {
     const { advertiseClientUrls } = fromFile('listen-client-urls: http://127.0.0.1:22379');
     expect(advertiseClientUrls.map((url) => url.text)).toEqual(['http://localhost:2379']);
   });
@@ -61,11 +62,11 @@ describe('a configuration file', () => {
     'name: null',
     'data-dir: ""',
     'log-outputs: []',
-  ])('%s leaves the default', (text) => expect(fromFile(text)).toEqual(fromFile('')));
+  ])('with %s keeps the default', (text) => expect(fromFile(text)).toEqual(fromFile('')));
 });
 
-describe('keys', () => {
-  test('unknown ones do nothing but are warned about', () => {
+describe('configuration file keys', () => {
+  test('that are unknown are ignored with a warning', () => {
     const text = 'name: n1\nnope: 1\nversion: true\ncert-file: x\nclient-transport-security: {what: 1}';
     const found = warnings(`--config-file=${FILE}`, {}, text);
     expect(found.map(({ fields }) => fields['key'])).toEqual([
@@ -77,17 +78,17 @@ describe('keys', () => {
     expect(found[0]).toEqual({ message: 'unknown key in the configuration file', fields: { path: FILE, key: 'nope' } });
   });
 
-  test('in any case; given twice, the last one counts', () => {
+  test('are case-insensitive, and the last duplicate wins', () => {
     expect(fromFile('NAME: a\nData-Dir: d')).toMatchObject({ name: 'a', dataDir: 'd' });
     expect(fromFile('name: a\nname: b').name).toBe('b');
   });
 
-  test('under former names', () => {
+  test('are accepted under their deprecated names', () => {
     expect(fromFile('experimental-watch-progress-notify-interval: 5000000000').watchProgressNotifyMs).toBe(5000);
     expect(fromFile('experimental-initial-corrupt-check: true').featureGates.InitialCorruptCheck).toBe(true);
   });
 
-  test('the objects are recognised', () => {
+  test('of nested sections map to the corresponding flags', () => {
     expect(fileFailure('peer-transport-security: {cert-file: c.pem}')).toContain(
       '(--peer-cert-file=c.pem, --peer-key-file=)',
     );
@@ -104,7 +105,7 @@ describe('keys', () => {
   test.each([
     ["etcd's layout", 'discovery-config: {token: t, client: {endpoints: [a], secure: {cacert: ca.pem}}}'],
     ['the layout of 0.2.0', 'discovery-config: {token: t, endpoints: [a], secure: {cacert: ca.pem}}'],
-  ])('discovery in %s', (_name, file) => {
+  ])('for discovery are read in %s', (_name, file) => {
     expect(fromFile(file).discovery).toMatchObject({
       token: 't',
       endpoints: ['a'],
@@ -112,12 +113,12 @@ describe('keys', () => {
     });
   });
 
-  test('names of prototypes are keys like others', () => {
+  test('such as __proto__ and constructor have no special effect', () => {
     expect(fromFile('__proto__: {name: x}\nconstructor: 1').name).toBe('default');
   });
 });
 
-describe('values', () => {
+describe('configuration file values', () => {
   test.each([
     ['heartbeat-interval: 0x32', { heartbeatMs: 50 }],
     ['heartbeat-interval: 50.0', { heartbeatMs: 50 }],
@@ -132,7 +133,7 @@ describe('values', () => {
     ['x: &a n1\nname: *a', { name: 'n1' }],
     ['---\nname: a\n---\nname: b', { name: 'a' }],
     ['backend-batch-interval: -5', { backendBatchIntervalMs: 1000 }],
-  ])('%j', (text, expected) => expect(fromFile(text)).toMatchObject(expected));
+  ])('%j is accepted', (text, expected) => expect(fromFile(text)).toMatchObject(expected));
 
   test.each([
     ['name: 5', 'invalid value "5" for name in --config-file quorate.yaml: it must be text (quote it)'],
@@ -159,17 +160,17 @@ describe('values', () => {
     ['auto-compaction-retention: 5', 'it must be text'],
     ['heartbeat-interval: 300', 'at least 5 times'],
     ['cors: foo', 'for cors in'],
-  ])('%j fails', (text, line) => expect(fileFailure(text)).toContain(line));
+  ])('%j is rejected', (text, line) => expect(fileFailure(text)).toContain(line));
 
   test.each(['- a', '5', 'hello', 'name: [', 'name: *nope', '{"name": ', '\tname: x'])(
-    '%j is no configuration',
+    'the malformed file %j is rejected with a one-line error',
     (text) => {
       expect(fileFailure(text)).toMatch(/^--config-file quorate\.yaml: /);
       expect(fileFailure(text)).not.toContain('\n');
     },
   );
 
-  test('aliases cannot blow a file up', () => {
+  test('exponential alias expansion is rejected', () => {
     const levels = Array.from(
       { length: 12 },
       (_, i) => `a${i + 1}: &a${i + 1} [${Array(10).fill(`*a${i}`).join(',')}]`,

@@ -18,22 +18,22 @@ describe('feature gates', () => {
     });
   });
 
-  test('are switched by name, with Go booleans and spaces', () => {
+  test('are set by name, with Go booleans and optional spaces', () => {
     const { featureGates } = config(['--feature-gates=InitialCorruptCheck=T, FastLeaseKeepAlive=0,']);
     expect(featureGates).toMatchObject({ InitialCorruptCheck: true, FastLeaseKeepAlive: false });
   });
 
-  test("kubeadm's one is accepted without a word", () => {
+  test("accept kubeadm's InitialCorruptCheck without a warning", () => {
     expect(warnings('--feature-gates=InitialCorruptCheck=true')).toEqual([]);
   });
 
-  test('one without effect is reported', () => {
+  test('that have no effect cause a warning', () => {
     expect(warnings('--feature-gates=TxnModeWriteWithSharedBuffer=false,CompactHashCheck=false')).toEqual([
       { message: 'feature gate has no effect', fields: { 'feature-gate': 'TxnModeWriteWithSharedBuffer' } },
     ]);
   });
 
-  test('AllAlpha and AllBeta switch what is not named', () => {
+  test('AllAlpha and AllBeta set the gates that are not named explicitly', () => {
     const { featureGates } = config('--feature-gates=AllAlpha=true,AllBeta=false,PriorityRequest=false');
     expect(featureGates).toMatchObject({
       AllAlpha: true,
@@ -54,7 +54,7 @@ describe('feature gates', () => {
       '--experimental-enable-lease-checkpoint --experimental-enable-lease-checkpoint-persist',
       { LeaseCheckpoint: true, LeaseCheckpointPersist: true },
     ],
-  ])('%s is the gate', (flags, gates) => expect(config(flags).featureGates).toMatchObject(gates));
+  ])('%s sets the corresponding gate', (flags, gates) => expect(config(flags).featureGates).toMatchObject(gates));
 
   test.each([
     ['--feature-gates=Nope=true', 'invalid value "Nope=true" for flag --feature-gates: there is no feature gate Nope'],

@@ -1,23 +1,25 @@
 import { describe, expect, test } from 'vitest';
 import { config, failure, FILE, parse, warnings } from './run.ts';
 
-describe('the forms of a flag', () => {
-  test.each(['--name=n1', '--name n1', '-name n1', '-name=n1'])('%s', (flags) => expect(config(flags).name).toBe('n1'));
+describe('flag syntax', () => {
+  test.each(['--name=n1', '--name n1', '-name n1', '-name=n1'])('%s is accepted', (flags) =>
+    expect(config(flags).name).toBe('n1'),
+  );
 
-  test('a value may hold = and begin with -', () => {
+  test('a value may contain = and begin with -', () => {
     expect(config('--initial-cluster default=http://localhost:2380').initialCluster).toHaveLength(1);
     expect(config('--data-dir -x').dataDir).toBe('-x');
     expect(config('--quota-backend-bytes -1').quotaBytes).toBe(Infinity);
     expect(config(['--data-dir', '--name=x']).dataDir).toBe('--name=x');
   });
 
-  test('quotes and number-like texts stay as they are', () => {
+  test('quotes and number-like strings are kept verbatim', () => {
     expect(config(['--name="n1"']).name).toBe('"n1"');
     expect(config('--name=007').name).toBe('007');
     expect(config('--data-dir 1e3').dataDir).toBe('1e3');
   });
 
-  test('a boolean is bare or has =', () => {
+  test('a boolean flag takes a value only after =', () => {
     expect(config('--unsafe-no-fsync').unsafeNoFsync).toBe(true);
     expect(config('--unsafe-no-fsync=false').unsafeNoFsync).toBe(false);
     expect(config('-unsafe-no-fsync --name x')).toMatchObject({ unsafeNoFsync: true, name: 'x' });
@@ -27,12 +29,12 @@ describe('the forms of a flag', () => {
     });
   });
 
-  test('the last one wins', () => {
+  test('the last occurrence of a flag wins', () => {
     expect(config('--max-txn-ops=5 --max-txn-ops 6').maxTxnOps).toBe(6);
     expect(config('--unsafe-no-fsync --unsafe-no-fsync=f').unsafeNoFsync).toBe(false);
   });
 
-  test('an earlier one must still be right', () => {
+  test('an overridden occurrence must still be valid', () => {
     expect(failure('--max-txn-ops=x --max-txn-ops=6').line).toContain('"x"');
   });
 
@@ -42,7 +44,7 @@ describe('the forms of a flag', () => {
   });
 });
 
-describe('errors', () => {
+describe('invalid flags are rejected with a message and an exit code', () => {
   test.each([
     ['--nope', 'unknown flag --nope', 2],
     ['-nope=1', 'unknown flag --nope', 2],
@@ -89,13 +91,13 @@ describe('errors', () => {
 });
 
 describe('values', () => {
-  test('numbers too large to be exact mean no limit', () => {
+  test('integers above 2^53 are clamped, and a negative quota means no limit', () => {
     expect(config('--snapshot-count=18446744073709551615').snapshotCount).toBe(Number.MAX_SAFE_INTEGER);
     expect(config('--quota-backend-bytes=9223372036854775807').quotaBytes).toBe(Number.MAX_SAFE_INTEGER);
     expect(config('--quota-backend-bytes=-9223372036854775808').quotaBytes).toBe(Infinity);
   });
 
-  test('legacy flags take anything and do nothing', () => {
+  test('legacy flags accept any value and have no effect', () => {
     const flags = '--v --vv=9 --force --config=x --snapshot --cluster-active-size=abc --test-me';
     expect(failure(flags).line).toBe('unknown flag --test-me');
     expect(parse(flags.replace(' --test-me', ''))).toMatchObject({ kind: 'run', warnings: [] });
@@ -103,8 +105,8 @@ describe('values', () => {
   });
 });
 
-describe('former names', () => {
-  test('mean the same and are reported', () => {
+describe('deprecated flag names', () => {
+  test('still work, with a warning', () => {
     const result = parse('--experimental-watch-progress-notify-interval=5s');
     expect(result).toMatchObject({
       kind: 'run',
@@ -118,7 +120,7 @@ describe('former names', () => {
     });
   });
 
-  test('win over the current one with a warning, wherever either is set', () => {
+  test('take precedence over the current name, with a warning, wherever either is set', () => {
     const former = '--experimental-warning-apply-duration=1s';
     const current = '--warning-apply-duration=2s';
     const file = 'experimental-warning-apply-duration: 1000000000\nwarning-apply-duration: 2000000000';
@@ -137,7 +139,7 @@ describe('former names', () => {
     expect(warnings(`${former} ${former}`)).toHaveLength(1);
   });
 
-  test('of what etcd 3.7 has dropped keep working, with one warning', () => {
+  test('that etcd 3.7 has dropped keep working, with one warning each', () => {
     const flags = '--experimental-compact-hash-check-enabled --proxy=off --max-snapshots=3 --v2-deprecation=write-only';
     expect(warnings(flags)).toEqual([
       {
@@ -154,7 +156,7 @@ describe('former names', () => {
     ]);
   });
 
-  test('--v2-deprecation takes what etcd 3.5 and 3.7 take, with a warning', () => {
+  test('--v2-deprecation accepts the values of etcd 3.5 and 3.7, with a warning', () => {
     expect(failure('--v2-deprecation=never')).toMatchObject({
       exitCode: 2,
       line: expect.stringContaining('invalid value "never" for flag --v2-deprecation') as string,
@@ -187,9 +189,10 @@ describe('--help and --version', () => {
     expect(parse(flags)).toEqual({ kind: 'print', text });
   });
 
-  test('an error before -h is an error', () => expect(failure('--nope -h').line).toBe('unknown flag --nope'));
+  test('an invalid flag before -h is still an error', () =>
+    expect(failure('--nope -h').line).toBe('unknown flag --nope'));
 
-  test('the help has the groups, and says what has no effect', () => {
+  test('the help lists the flag groups, and marks flags without effect', () => {
     const result = parse('--help');
     const text = result.kind === 'print' ? result.text : '';
     for (const title of ['Member:', 'Clustering:', 'Security:', 'Auth:', 'Logging:', 'Unsafe:'])
@@ -199,7 +202,7 @@ describe('--help and --version', () => {
     expect(text.split('\n').filter((line) => line.length > 100 && !line.includes('{'))).toEqual([]);
   });
 
-  test('--version prints before anything else is looked at', () => {
+  test('--version prints before other options are validated', () => {
     const result = parse('--version --cert-file=x --config-file=/nonexistent', { ETCD_HEARTBEAT_INTERVAL: 'x' });
     expect(result.kind).toBe('print');
     expect(parse('--version=false').kind).toBe('run');

@@ -1,4 +1,4 @@
-/** Whatever the flags, the environment and the file say: a configuration, something to print, or one line of what is wrong. */
+/** Any flags, environment and file yield a configuration, text to print, or a one-line error. */
 import { expect, test } from 'vitest';
 import { SeededRandom, type Random } from '#core/base/random.ts';
 import { optionNames } from '#adapters/config/options.ts';
@@ -40,7 +40,7 @@ function pick<T>(values: readonly T[], random: Random): T {
   return values[random.below(values.length)] as T;
 }
 
-/** The outcome; fails the test where something else is thrown. */
+/** Returns the outcome. Any exception fails the test. */
 function outcome(label: string, argv: string[], env: Record<string, string>, file?: string): string {
   try {
     const result = parse(argv, env, file);
@@ -54,7 +54,7 @@ function outcome(label: string, argv: string[], env: Record<string, string>, fil
   }
 }
 
-test('flags and environment', () => {
+test('random flags and variables yield a configuration or a one-line error, never an exception', () => {
   const seen = new Map<string, number>();
   for (let seed = 0; seed < 2000; seed++) {
     const random = new SeededRandom(seed);
@@ -77,7 +77,7 @@ test('flags and environment', () => {
   expect(seen.get('run')).toBeGreaterThan(20);
 });
 
-test('files', () => {
+test('random configuration files yield a configuration or a one-line error, never an exception', () => {
   const seen = new Map<string, number>();
   for (let seed = 0; seed < 600; seed++) {
     const random = new SeededRandom(seed);

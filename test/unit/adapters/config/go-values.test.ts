@@ -2,15 +2,15 @@ import { assert, bigInt, nat, property } from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { parseGoBool, parseGoDurationMs, parseGoInteger } from '#adapters/config/go-values.ts';
 
-describe('booleans', () => {
+describe('parseGoBool', () => {
   test.each(['1', 't', 'T', 'true', 'TRUE', 'True'])('%s is true', (text) => expect(parseGoBool(text)).toBe(true));
   test.each(['0', 'f', 'F', 'false', 'FALSE', 'False'])('%s is false', (text) => expect(parseGoBool(text)).toBe(false));
-  test.each(['', 'yes', 'no', 'on', 'tRUE', ' true', '2'])('%j is none', (text) =>
+  test.each(['', 'yes', 'no', 'on', 'tRUE', ' true', '2'])('%j is rejected', (text) =>
     expect(parseGoBool(text)).toBeUndefined(),
   );
 });
 
-describe('integers', () => {
+describe('parseGoInteger', () => {
   test.each<[string, bigint]>([
     ['0', 0n],
     ['-0', 0n],
@@ -25,14 +25,14 @@ describe('integers', () => {
     ['017', 15n],
     ['0_7', 7n],
     ['18446744073709551616', 2n ** 64n],
-  ])('%s', (text, value) => expect(parseGoInteger(text)).toBe(value));
+  ])('parses %s', (text, value) => expect(parseGoInteger(text)).toBe(value));
 
   test.each(['', '-', '1e3', '1.0', '08', '0x', '0b2', '1__0', '_1', '1_', ' 1', '1 ', '--1', 'abc', '٣'])(
-    '%j is none',
+    'rejects %j',
     (text) => expect(parseGoInteger(text)).toBeUndefined(),
   );
 
-  test('every bigint is read back', () => {
+  test('round-trips any bigint', () => {
     assert(
       property(bigInt(), (value) => {
         expect(parseGoInteger(String(value))).toBe(value);
@@ -41,7 +41,7 @@ describe('integers', () => {
   });
 });
 
-describe('durations', () => {
+describe('parseGoDurationMs', () => {
   test.each<[string, number]>([
     ['0', 0],
     ['-0', 0],
@@ -60,13 +60,13 @@ describe('durations', () => {
     ['-20ms', -20],
     ['+20ms', 20],
     ['2562047h', 9_223_369_200_000],
-  ])('%s', (text, ms) => expect(parseGoDurationMs(text)).toBeCloseTo(ms, 9));
+  ])('parses %s', (text, ms) => expect(parseGoDurationMs(text)).toBeCloseTo(ms, 9));
 
-  test.each(['', '5', '5 s', 's', '.s', '1w', '1h-2m', 'abc', '1e3s', '2562048h', '--1s', '5S'])('%j is none', (text) =>
+  test.each(['', '5', '5 s', 's', '.s', '1w', '1h-2m', 'abc', '1e3s', '2562048h', '--1s', '5S'])('rejects %j', (text) =>
     expect(parseGoDurationMs(text)).toBeUndefined(),
   );
 
-  test('parts add up', () => {
+  test('adds up hours, minutes, seconds and milliseconds', () => {
     const part = nat(10_000);
     assert(
       property(part, part, part, part, (h, m, s, ms) => {

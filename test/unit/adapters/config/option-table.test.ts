@@ -12,7 +12,7 @@ import { config, parse } from './run.ts';
 const REPO = join(import.meta.dirname, '../../../..');
 const SPECS = OPTION_GROUPS.flatMap(({ options }) => options);
 
-/** What the type of a value in the table stands for at run time. */
+/** The run-time check for each option type. */
 const HAS_TYPE: Record<OptionType, (value: unknown) => boolean> = {
   string: (value) => typeof value === 'string',
   ignored: (value) => typeof value === 'string',
@@ -34,19 +34,22 @@ describe('the option table', () => {
     expect(names.length).toBeGreaterThan(150);
   });
 
-  test('has distinct variables', () => {
+  test('maps every name to a distinct environment variable', () => {
     const variables = Array.from(optionNames(), ([name]) => variableOf(name));
     expect(new Set(variables).size).toBe(variables.length);
   });
 
-  test.each(SPECS.map((spec) => [spec.name, spec] as const))('%s: default and help', (_name, spec) => {
-    expect(HAS_TYPE[spec.type](valueFromText(spec, spec.default))).toBe(true);
-    expect(spec.choices ?? [spec.default]).toContain(spec.default);
-    expect(spec.help).toMatch(/^\S.*[.]$/);
-    expect(spec.name).toMatch(/^[a-z][a-z0-9-]*$/);
-  });
+  test.each(SPECS.map((spec) => [spec.name, spec] as const))(
+    'gives %s a valid default and help text',
+    (_name, spec) => {
+      expect(HAS_TYPE[spec.type](valueFromText(spec, spec.default))).toBe(true);
+      expect(spec.choices ?? [spec.default]).toContain(spec.default);
+      expect(spec.help).toMatch(/^\S.*[.]$/);
+      expect(spec.name).toMatch(/^[a-z][a-z0-9-]*$/);
+    },
+  );
 
-  test('a default may be spelled out, all of them together', () => {
+  test('passing every default explicitly gives the default configuration', () => {
     const flags = SPECS.filter(({ name }) => name !== 'version').map((spec) => `--${spec.name}=${spec.default}`);
     const parsed = parse(flags);
     expect(parsed).toMatchObject({ kind: 'run', config: config('') });
@@ -54,7 +57,7 @@ describe('the option table', () => {
     expect(messages.filter((message) => !/deprecated/.test(message))).toEqual([]);
   });
 
-  test('former names lead to the current option', () => {
+  test('deprecated names resolve to the current option', () => {
     expect(findOption('experimental-compaction-batch-limit')).toMatchObject({
       name: 'compaction-batch-limit',
       current: false,

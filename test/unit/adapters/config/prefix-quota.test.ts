@@ -6,7 +6,7 @@ function limits({ prefixQuotas }: ServerConfig): string[] {
   return prefixQuotas.prefixes.map(({ prefix, limit, unit }) => `${prefix} ${limit} ${unit}`);
 }
 
-test('limits add up over repeated flags and commas', () => {
+test('prefix quotas accumulate over repeated flags and comma-separated values', () => {
   const flags = ['--prefix-quota', '/a/=1GiB, /b=c/=1.5mb', '--prefix-quota=/a/=20keys', '--prefix-quota=/k/=2Ki,z=0B'];
   expect(limits(config(flags))).toEqual([
     '/a/ 1073741824 bytes',
@@ -17,7 +17,7 @@ test('limits add up over repeated flags and commas', () => {
   ]);
 });
 
-test('a variable and a file set them too', () => {
+test('prefix quotas can be set by an environment variable or a configuration file', () => {
   expect(limits(config('', { ETCD_PREFIX_QUOTA: '/a/=1kB,/b/=1key' }))).toEqual(['/a/ 1000 bytes', '/b/ 1 keys']);
   expect(limits(fromFile('prefix-quota:\n  - /a,b/=1kB\n'))).toEqual(['/a,b/ 1000 bytes']);
 });

@@ -1,6 +1,7 @@
 /**
- * The same command lines to a real etcd: what it refuses is refused here, before anything is written, and what its flag parser
- * takes is taken here. quorate's side runs in this process and can write nothing: parseCommandLine() gets no means to.
+ * Gives the same command lines to a real etcd. quorate must reject what etcd rejects, and accept what etcd's flag
+ * parser accepts. quorate's side runs in this process and cannot write anything, because parseCommandLine() has no file
+ * access.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseFlags } from '#adapters/config/flags.ts';
@@ -14,16 +15,16 @@ const HAS_ETCD = etcdBinDir() !== undefined;
 if (!HAS_ETCD) console.warn(`skipped: comparison with etcd's flags: ${NO_ETCD}`);
 
 interface Outcome extends EtcdRun {
-  /** The line that says what is wrong. */
+  /** The error line. */
   readonly line: string;
 }
 
 async function etcd(argv: readonly string[], env?: Record<string, string>, file?: string): Promise<Outcome> {
   const run = await runEtcd(argv, env, file);
-  return { ...run, line: complaint(run.err) };
+  return { ...run, line: errorLine(run.err) };
 }
 
-function complaint(err: string): string {
+function errorLine(err: string): string {
   const lines = err.split('\n').filter((line) => line !== '');
   const errors = lines
     .map((line) => /"error":"((?:[^"\\]|\\.)*)"/.exec(line)?.[1])
@@ -31,7 +32,7 @@ function complaint(err: string): string {
   return errors[0] ?? lines.findLast((line) => line.includes('"level":"fatal"')) ?? lines[0] ?? '';
 }
 
-/** With SHOW_LINES=1, both sides' lines are printed one under the other, for someone to read. */
+/** With SHOW_LINES=1, the error lines of both programs are printed for comparison. */
 const report: string[] = [];
 afterAll(() => {
   if (process.env['SHOW_LINES'] === '1') console.log(report.join('\n'));
@@ -41,21 +42,21 @@ function note(what: string, theirs: Outcome, ours: string): void {
   report.push(`${what}\n  etcd:    ${theirs.line.slice(0, 200)}\n  quorate: ${ours}`);
 }
 
-/** etcd finds these wrong only after it has made its data directory; here nothing is made. */
+/** etcd rejects these only after it has created its data directory. quorate creates nothing. */
 const LATE = new Set([
   '--name=',
   '--initial-cluster=a=http://localhost:2380',
   '--initial-cluster=default=http://localhost:9999',
 ]);
 
-/** It listens before that, and somebody may be on the usual ports. What it advertises stays as it is. */
+/** etcd listens before that, and the default ports may be in use. The advertised URLs stay the same. */
 const ANY_PORTS = [
   '--listen-peer-urls=http://127.0.0.1:0',
   '--listen-client-urls=http://127.0.0.1:0',
   '--advertise-client-urls=http://localhost:2379',
 ];
 
-describe.skipIf(!HAS_ETCD)('bad input', () => {
+describe.skipIf(!HAS_ETCD)('both etcd and quorate reject', () => {
   test.each([
     '--nope',
     '---name=x',
@@ -123,7 +124,7 @@ describe.skipIf(!HAS_ETCD)('bad input', () => {
     expect(theirs.code).toBeGreaterThan(0);
     expect(ours.exitCode).toBeGreaterThan(0);
     expect(theirs.wrote).toHaveLength(LATE.has(flags) ? 1 : 0);
-    // Where etcd panics, its exit code says nothing.
+    // If etcd panics, its exit code is not compared.
     expect(ours.exitCode).toBe(theirs.line.startsWith('panic') ? 1 : theirs.code);
   });
 
@@ -163,7 +164,7 @@ describe.skipIf(!HAS_ETCD)('bad input', () => {
   });
 });
 
-/** With --version, etcd parses its flags and ends with 0, or with the code of what is wrong with them. */
+/** With --version, etcd only parses its flags, and exits with 0 or with the code of a parse error. */
 describe.skipIf(!HAS_ETCD)('the flag parser', () => {
   const INTEGERS = [
     '0',
@@ -280,7 +281,7 @@ describe.skipIf(!HAS_ETCD)('the flag parser', () => {
     ...CHOICES.map((value) => `--initial-cluster-state=${value}`),
   ];
 
-  test(`takes and refuses the same ${CASES.length} values`, async () => {
+  test(`accepts and rejects the same ${CASES.length} values as etcd's`, async () => {
     const differences: string[] = [];
     const compare = async (flag: string): Promise<void> => {
       const { code } = await etcd([flag, '--version']);
@@ -303,7 +304,7 @@ describe.skipIf(!HAS_ETCD)('the flag parser', () => {
 });
 
 describe.skipIf(!HAS_ETCD)("etcd's --help", () => {
-  /** Where releases of etcd differ from another, the table follows 3.7. */
+  /** Defaults that differ between etcd releases. The table follows 3.7. */
   const CHANGED = new Set([
     'snapshot-count',
     'discovery-fallback',
@@ -317,13 +318,13 @@ describe.skipIf(!HAS_ETCD)("etcd's --help", () => {
     help = (await etcd(['--help'])).out;
   });
 
-  test('names no flag that is not in the table', async () => {
+  test("lists no flag that quorate's option table lacks", async () => {
     const names = await etcdFlags();
     expect(names.length).toBeGreaterThan(100);
     expect(names.filter((name) => findOption(name) === undefined)).toEqual([]);
   });
 
-  test('has the defaults of the table', () => {
+  test("shows the same defaults as quorate's option table", () => {
     const rows = Array.from(help.matchAll(/^ {2}--([a-z0-9-]+) '?([^'\n]*)'?$/gm), ([, name = '', value = '']) => ({
       name,
       value,
@@ -333,7 +334,7 @@ describe.skipIf(!HAS_ETCD)("etcd's --help", () => {
     expect(differing).toEqual([]);
   });
 
-  test('is printed for the same arguments', async () => {
+  test("is printed for the same arguments as quorate's", async () => {
     for (const argv of [['-h'], ['--help=false'], ['--name', 'x', '-h', '--nope']]) {
       expect((await etcd(argv)).code).toBe(0);
       expect(parse(argv).kind).toBe('print');

@@ -12,7 +12,7 @@ export interface EtcdRun {
   readonly wrote: readonly string[];
 }
 
-/** Starts etcd in an empty directory of its own, but for FILE that holds `file`; it must end by itself. */
+/** Runs etcd in a new directory that holds only FILE, with the content `file`. etcd must exit by itself. */
 export async function runEtcd(
   argv: readonly string[],
   env: Record<string, string> = {},

@@ -8,7 +8,7 @@ export type ErrorResult = Extract<CommandLine, { kind: 'error' }>;
 
 export const FILE = 'quorate.yaml';
 
-/** Flags split at spaces; a file of the name FILE holds `file`. */
+/** Splits the flags at spaces. FILE has the content `file`. */
 export function parse(flags: string | string[], env: Record<string, string> = {}, file?: string): CommandLine {
   const argv = typeof flags === 'string' ? flags.split(' ').filter((word) => word !== '') : flags;
   return parseCommandLine(argv, env, (path) => {

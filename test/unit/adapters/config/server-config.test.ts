@@ -154,16 +154,16 @@ describe('the configuration', () => {
     ['--data-dir= --wal-dir=', { dataDir: 'default.etcd', walDir: 'default.etcd/member/wal' }],
     ['--data-dir=/d --wal-dir=/w', { dataDir: '/d', walDir: '/w' }],
     ['--initial-cluster-state=existing', { initialClusterState: 'existing' }],
-  ])('%s', (flags, expected) => expect(config(flags)).toMatchObject(expected));
+  ])('reflects %s', (flags, expected) => expect(config(flags)).toMatchObject(expected));
 
-  test('cannot be changed', () => {
+  test('is deeply frozen', () => {
     const found = config('');
     expect(() => Object.assign(found, { name: 'x' })).toThrow(TypeError);
     expect(() => Object.assign(found.log, { level: 'debug' })).toThrow(TypeError);
     expect(() => Object.assign(found.listenClientUrls, { length: 0 })).toThrow(TypeError);
   });
 
-  test('of one call is not that of another', () => {
+  test('does not share state between two parses', () => {
     config('--listen-metrics-urls=http://127.0.0.1:1');
     expect(config('').listenMetricsUrls).toEqual([]);
   });

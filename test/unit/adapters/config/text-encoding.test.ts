@@ -6,16 +6,16 @@ const TEXT = 'name: "první"\ndata-dir: /data\n';
 const UTF16LE = Buffer.from(TEXT, 'utf16le');
 const UTF16BE = Buffer.from(UTF16LE).swap16();
 
-describe('a file means the same however it was saved', () => {
+describe('a configuration file is decoded identically from', () => {
   test.each<[string, Uint8Array]>([
     ['UTF-8', Buffer.from(TEXT)],
     ['UTF-8 with a byte-order mark', Buffer.from(`\ufeff${TEXT}`)],
     ['UTF-16', Buffer.concat([Buffer.of(0xff, 0xfe), UTF16LE])],
     ['UTF-16, big endian', Buffer.concat([Buffer.of(0xfe, 0xff), UTF16BE])],
-    ['UTF-16 without a mark', UTF16LE],
-    ['UTF-16, big endian without a mark', UTF16BE],
-    ["Windows' line ends", Buffer.from(TEXT.replaceAll('\n', '\r\n'))],
-    ["the old Mac's line ends", Buffer.from(TEXT.replaceAll('\n', '\r'))],
+    ['UTF-16 without a byte-order mark', UTF16LE],
+    ['UTF-16, big endian without a byte-order mark', UTF16BE],
+    ['text with CRLF line endings', Buffer.from(TEXT.replaceAll('\n', '\r\n'))],
+    ['text with CR line endings', Buffer.from(TEXT.replaceAll('\n', '\r'))],
   ])('%s', (_, bytes) => {
     expect(decodeText(bytes)).toBe(TEXT);
     const command = parseCommandLine(['--config-file=x'], {}, () => bytes);
@@ -23,7 +23,7 @@ describe('a file means the same however it was saved', () => {
   });
 });
 
-test('a code page that cannot be told is refused, with the line', () => {
+test('a file in a legacy code page is rejected, with the line number', () => {
   const bytes = Buffer.from('data-dir: /data\rname: "jos\u00e9"\r', 'latin1');
   expect(parseCommandLine(['--config-file=x'], {}, () => bytes)).toEqual({
     kind: 'error',

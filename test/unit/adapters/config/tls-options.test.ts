@@ -10,7 +10,7 @@ const PEER =
 const PAIR = '--cert-file=c --key-file=k';
 const PEER_PAIR = '--peer-cert-file=c --peer-key-file=k';
 
-describe('what is wrong together', () => {
+describe('invalid combinations of TLS flags are rejected', () => {
   test.each([
     [
       CLIENT,
@@ -60,10 +60,10 @@ describe('what is wrong together', () => {
   });
 });
 
-describe('settings', () => {
+describe('TLS settings', () => {
   const own = { certificate: { flag: '--cert-file', path: 'c' }, key: { flag: '--key-file', path: 'k' } };
 
-  test('of clients', () => {
+  test('for clients are derived from the client flags', () => {
     expect(config(`${CLIENT} ${PAIR}`)).toMatchObject({
       peerTls: undefined,
       clientTls: { own, dialing: own, requiresCertificate: false, authorities: undefined, checksAddress: false },
@@ -78,7 +78,7 @@ describe('settings', () => {
     expect(config(`${CLIENT} ${PAIR} --client-cert-auth`).clientTls?.requiresCertificate).toBe(true);
   });
 
-  test('of peers', () => {
+  test('for peers are derived from the peer flags', () => {
     expect(config(`${PEER} ${PEER_PAIR} --peer-cert-allowed-cn=a,b`)).toMatchObject({
       clientTls: undefined,
       peerTls: { requiresCertificate: false, allowedCommonNames: ['a', 'b'], checksAddress: true },
@@ -92,12 +92,12 @@ describe('settings', () => {
     });
   });
 
-  test('of a member that only dials with TLS', () => {
+  test('need no certificate for a member that only dials peers over TLS', () => {
     const flags = '--initial-cluster=default=http://localhost:2380,b=https://b:2380 --peer-trusted-ca-file=ca';
     expect(config(flags).peerTls).toMatchObject({ own: undefined, dialing: undefined, authorities: { path: 'ca' } });
   });
 
-  test('of certificates made at the start', () => {
+  test('for --auto-tls and --peer-auto-tls use self-signed certificates in the data directory', () => {
     const found = config(`${CLIENT} ${PEER} --data-dir=/d --auto-tls --peer-auto-tls --self-signed-cert-validity=3`);
     expect(found.clientTls).toMatchObject({
       own: { certificate: { path: '/d/fixtures/client/cert.pem' }, key: { path: '/d/fixtures/client/key.pem' } },
@@ -111,7 +111,7 @@ describe('settings', () => {
     });
   });
 
-  test('from a file', () => {
+  test('are read from a configuration file', () => {
     const found = fromFile(
       [
         'listen-client-urls: https://127.0.0.1:1',
@@ -126,7 +126,7 @@ describe('settings', () => {
     expect(found.peerTls).toMatchObject({ allowedCommonNames: ['a'], checksAddress: false });
   });
 
-  test('versions', () => {
+  test('take the protocol versions from --tls-min-version and --tls-max-version', () => {
     expect(config(`${CLIENT} ${PAIR}`).clientTls).toMatchObject({ versionMin: 'TLSv1.2', versionMax: undefined });
     const flags = '--tls-min-version=TLS1.3 --tls-max-version=TLS1.3';
     expect(config(`${CLIENT} ${PAIR} ${flags}`).clientTls).toMatchObject({
@@ -137,7 +137,7 @@ describe('settings', () => {
   });
 });
 
-test('what means nothing is warned about', () => {
+test('that have no effect cause a warning', () => {
   const messages = (flags: string): string[] => warnings(flags).map(({ message }) => message);
   expect(messages(`${CLIENT} ${PAIR} --trusted-ca-file=ca`)).toEqual([]);
   expect(messages(`${PAIR} --client-cert-auth`)).toEqual([
@@ -157,7 +157,7 @@ describe('cipher suites', () => {
     throw new Error(name);
   };
 
-  test('each has a counterpart in this OpenSSL', () => {
+  test('each name maps to a cipher of this OpenSSL build', () => {
     const known = new Set(tls.getCiphers().map((name) => name.toUpperCase()));
     for (const name of CIPHER_SUITE_NAMES) {
       expect(opensslCiphers([name], fail).toUpperCase().split(':')).toSatisfy((all: string[]) =>
@@ -166,7 +166,7 @@ describe('cipher suites', () => {
     }
   });
 
-  test('any choice of them makes a context, and only what was chosen', () => {
+  test('any subset yields a valid TLS context with only the chosen suites', () => {
     fc.assert(
       fc.property(fc.subarray([...CIPHER_SUITE_NAMES], { minLength: 1 }), (names) => {
         const ciphers = opensslCiphers(names, fail);
@@ -178,7 +178,7 @@ describe('cipher suites', () => {
     );
   });
 
-  test('no other name is taken', () => {
+  test('unknown names are rejected', () => {
     fc.assert(
       fc.property(fc.string(), (name) => {
         fc.pre(!CIPHER_SUITE_NAMES.includes(name));

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { isBindable, parseUrlAddress, parseUrlList } from '#adapters/config/url-address.ts';
 
-describe('one URL', () => {
+describe('parseUrlAddress', () => {
   test.each([
     ['http://127.0.0.1:2379', { kind: 'tcp', secure: false, host: '127.0.0.1', port: 2379 }],
     ['https://example.com:1', { kind: 'tcp', secure: true, host: 'example.com', port: 1 }],
@@ -11,9 +11,9 @@ describe('one URL', () => {
     ['unix:///run/etcd.sock', { kind: 'unix', secure: false, path: '/run/etcd.sock' }],
     ['unix:run/etcd.sock', { kind: 'unix', secure: false, path: 'run/etcd.sock' }],
     ['unixs://localhost:2379', { kind: 'unix', secure: true, path: 'localhost:2379' }],
-  ])('%s', (text, address) => expect(parseUrlAddress(text)).toEqual({ text, ...address }));
+  ])('parses %s', (text, address) => expect(parseUrlAddress(text)).toEqual({ text, ...address }));
 
-  test('the scheme in any case, spaces around', () => {
+  test('accepts an upper-case scheme and surrounding spaces', () => {
     expect(parseUrlAddress(' HTTP://LocalHost:2379 ').text).toBe('http://LocalHost:2379');
   });
 
@@ -36,18 +36,18 @@ describe('one URL', () => {
     ['http://127.0.0.1:65536', 'port must be a number'],
     ['http://127.0.0.1:abc', 'form scheme://host:port'],
     ['unix://', 'path of the socket is missing'],
-  ])('%j is none', (text, problem) => expect(() => parseUrlAddress(text)).toThrow(problem));
+  ])('rejects %j', (text, problem) => expect(() => parseUrlAddress(text)).toThrow(problem));
 });
 
-describe('lists', () => {
-  test('sorted, each once', () => {
+describe('URL lists', () => {
+  test('are sorted and deduplicated', () => {
     const list = parseUrlList('http://b:1, http://a:2,http://b:1,HTTP://a:2');
     expect(list.map((url) => url.text)).toEqual(['http://a:2', 'http://b:1']);
   });
 
   test('empty text is an empty list', () => expect(parseUrlList('')).toEqual([]));
 
-  test('the wrong one is named', () => {
+  test('name the invalid URL in the error', () => {
     expect(() => parseUrlList('http://a:1,b')).toThrow('"b": it must start with');
     expect(() => parseUrlList('http://a:1,')).toThrow('"": it must start with');
   });
@@ -63,7 +63,7 @@ test.each([
   ['http://:1', false],
   ['http://LOCALHOST:1', false],
   ['http://1.2.3:1', false],
-])('one can listen on %s: %s', (text, bindable) => expect(isBindable(parseUrlAddress(text))).toBe(bindable));
+])('%s is a valid listen address: %s', (text, bindable) => expect(isBindable(parseUrlAddress(text))).toBe(bindable));
 
 test('an IPv6 address may have a zone, which stays encoded in the advertised text', () => {
   const text = 'http://[fe80::1%25eth0.7]:2380';

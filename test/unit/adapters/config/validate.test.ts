@@ -25,7 +25,7 @@ describe('URLs', () => {
     expect(failure(flags)).toMatchObject({ line: expect.stringContaining(line), exitCode: 1 }),
   );
 
-  test('advertised ones may be https names, listening ones unix sockets', () => {
+  test('advertised URLs may be https host names, and listen URLs may be Unix sockets', () => {
     const found = config(
       '--listen-client-urls=unix:///tmp/s,http://0.0.0.0:1 --advertise-client-urls=https://etcd.example:2379',
     );
@@ -33,12 +33,12 @@ describe('URLs', () => {
     expect(found.advertiseClientUrls).toMatchObject([{ host: 'etcd.example', port: 2379, secure: true }]);
   });
 
-  test('an empty --advertise-client-urls is enough', () => {
+  test('an empty --advertise-client-urls satisfies the requirement for that flag', () => {
     expect(config('--listen-client-urls=http://127.0.0.1:1 --advertise-client-urls=').advertiseClientUrls).toEqual([]);
   });
 });
 
-describe('tokens', () => {
+describe('--auth-token', () => {
   test.each([
     ['--auth-token=other', 'it must begin with simple or jwt'],
     ['--auth-token=jwt', 'sign-method must be'],
@@ -51,13 +51,13 @@ describe('tokens', () => {
     expect(failure(flags)).toMatchObject({ line: expect.stringContaining('flag --auth-token') });
   });
 
-  test('what is odd but harmless is said', () => {
+  test('an invalid bcrypt cost and unknown token options only cause warnings', () => {
     const said = warnings('--bcrypt-cost=99 --auth-token=jwt,sign-method=RS256,other=1').map(({ message }) => message);
     expect(said).toEqual(['use default bcrypt cost instead of the invalid given cost', 'unknown token options']);
   });
 });
 
-describe('ticks', () => {
+describe('heartbeat interval and election timeout', () => {
   test.each([
     ['--heartbeat-interval=0', 'invalid value "0" for flag --heartbeat-interval'],
     ['--election-timeout=0', 'invalid value "0" for flag --election-timeout'],
@@ -69,13 +69,14 @@ describe('ticks', () => {
     ['--election-timeout=50001', 'invalid value "50001" for flag --election-timeout: it must be at most 50000 ms'],
   ])('%s fails', (flags, line) => expect(failure(flags).line).toContain(line));
 
-  test.each(['--heartbeat-interval=200', '--election-timeout=500', '--election-timeout=50000'])('%s is fine', (flags) =>
-    expect(config(flags).electionMs).toBeGreaterThan(0),
+  test.each(['--heartbeat-interval=200', '--election-timeout=500', '--election-timeout=50000'])(
+    '%s is accepted',
+    (flags) => expect(config(flags).electionMs).toBeGreaterThan(0),
   );
 });
 
-describe('the name and the founding members', () => {
-  test('the default of initial-cluster follows the name and the peer URLs', () => {
+describe('--name and --initial-cluster', () => {
+  test('the default of --initial-cluster follows the name and the peer URLs', () => {
     const flags = '--name=n1 --initial-advertise-peer-urls=http://b:1,http://a:1';
     expect(config(flags)).toMatchObject({
       name: 'n1',
@@ -84,11 +85,11 @@ describe('the name and the founding members', () => {
     });
   });
 
-  test('even spelled out, as in etcd', () => {
+  test('that also holds if the default is passed explicitly, as in etcd', () => {
     expect(config('--name=n1 --initial-cluster=default=http://localhost:2380').initialCluster[0]?.name).toBe('n1');
   });
 
-  test('a name may occur several times; commas too many do no harm', () => {
+  test('a member may be listed several times, and extra commas are ignored', () => {
     const flags =
       '--initial-advertise-peer-urls=http://a:1,http://b:1 --initial-cluster=default=http://b:1,,default=http://a:1,';
     expect(config(flags).initialCluster).toEqual([{ name: 'default', peerURLs: ['http://a:1', 'http://b:1'] }]);
@@ -123,7 +124,7 @@ describe('the name and the founding members', () => {
     ],
   ])('%s fails', (flags, line) => expect(failure(flags).line).toContain(line));
 
-  test('are not checked once there are data', () => {
+  test('--initial-cluster is not validated once the member has data', () => {
     const asked: string[] = [];
     const parse = (flags: string): unknown =>
       parseCommandLine(
@@ -140,14 +141,14 @@ describe('the name and the founding members', () => {
 });
 
 describe('discovery', () => {
-  test('by SRV records', () => {
+  test('is configured from --discovery-srv', () => {
     expect(config('--discovery-srv=example.com --discovery-srv-name=blue')).toMatchObject({
       initialCluster: [{ name: 'default', peerURLs: ['http://localhost:2380'] }],
       discovery: { kind: 'srv', domain: 'example.com', serviceName: 'blue' },
     });
   });
 
-  test('by a registry, with its defaults', () => {
+  test("is configured from --discovery-endpoints, with etcd's defaults", () => {
     expect(config('--discovery-token=t --discovery-endpoints=http://a:1,b:2,b:2').discovery).toEqual({
       kind: 'registry',
       endpoints: ['http://a:1', 'b:2'],
@@ -173,38 +174,40 @@ describe('discovery', () => {
     ],
   ])('%s fails', (flags, line) => expect(failure(flags).line).toContain(line));
 
-  test('names of hosts are compared when the cluster is founded', () => {
+  test('a host name in --initial-cluster may differ from the advertised IP address until bootstrap resolves it', () => {
     const flags = '--initial-advertise-peer-urls=http://10.0.0.1:2380 --initial-cluster=default=http://a.example:2380';
     expect(config(flags).initialCluster).toEqual([{ name: 'default', peerURLs: ['http://a.example:2380'] }]);
   });
 
-  test('TLS between members is for the domain, unless there is an authority', () => {
+  test('with SRV discovery, peer certificates are verified against the domain unless a peer CA is given', () => {
     const tls = '--peer-cert-file=c --peer-key-file=k --discovery-srv=example.com';
     expect(config(tls).peerTls?.dialServerName).toBe('example.com');
     expect(config(`${tls} --peer-trusted-ca-file=ca`).peerTls?.dialServerName).toBeUndefined();
   });
 });
 
-describe('what is not supported', () => {
+describe('unsupported flags', () => {
   test.each([
     ['--enable-v2', 'flag --enable-v2 is no longer there, as in etcd 3.7 (set to "true")'],
     ['--proxy=on', 'flag --proxy is no longer there, as in etcd 3.7 (set to "on")'],
     ['--discovery=http://127.0.0.1/x', 'a member that has its data needs none, a new one --discovery-endpoints'],
-  ])('%s', (flags, line) => expect(failure(flags)).toMatchObject({ line: expect.stringContaining(line), exitCode: 1 }));
+  ])('%s is rejected', (flags, line) =>
+    expect(failure(flags)).toMatchObject({ line: expect.stringContaining(line), exitCode: 1 }),
+  );
 
-  test('does not matter at its default', () => {
+  test('cause no warning at their default values', () => {
     const flags =
       '--cert-file= --client-cert-auth=false --tls-min-version=TLS1.2 --cors=* --host-whitelist= --auth-token=simple';
     expect(warnings(flags)).toEqual([]);
   });
 
-  test('comes after what is wrong anyway', () => {
+  test('are reported only after invalid values of other flags', () => {
     expect(failure('--enable-v2 --heartbeat-interval=0').line).toContain('--heartbeat-interval');
   });
 });
 
-describe('what has no effect', () => {
-  test('is reported when it is not the default', () => {
+describe('flags without effect', () => {
+  test('cause a warning if they differ from the default', () => {
     expect(warnings('--memory-mlock --backend-bbolt-freelist-type=array --backend-batch-limit=0 --pre-vote')).toEqual([
       { message: 'flag has no effect', fields: { flag: '--memory-mlock', value: 'true' } },
       { message: 'flag has no effect', fields: { flag: '--backend-bbolt-freelist-type', value: 'array' } },
@@ -212,13 +215,13 @@ describe('what has no effect', () => {
   });
 });
 
-test('a password is not shown', () => {
+test('a discovery password never appears in warnings or errors', () => {
   expect(warnings('--discovery-password=hunter2 --discovery-user=me:hunter2')).toEqual([]);
   const line = failure('--discovery-password=hunter2 --discovery-token=x').line;
   expect(line).not.toContain('hunter2');
 });
 
-describe('logs', () => {
+describe('log options', () => {
   test.each([
     ['--log-level=WARN', { level: 'warn' }],
     ['--log-level=', { level: 'info' }],
@@ -229,7 +232,7 @@ describe('logs', () => {
     ['--log-outputs=/var/log/x.log', { outputs: ['/var/log/x.log'] }],
     ['--log-outputs=a.log,file:///b.log,stdout', { outputs: ['a.log', '/b.log', 'stdout'] }],
     ['--log-outputs=a.log --log-rotation-config-json={', { rotation: undefined }],
-  ])('%s', (flags, log) => expect(config(flags).log).toMatchObject(log));
+  ])('%s is accepted', (flags, log) => expect(config(flags).log).toMatchObject(log));
 
   test.each([
     ['--logger=capnslog', 'invalid value "capnslog" for flag --logger'],
@@ -244,7 +247,7 @@ describe('logs', () => {
   ])('%s fails', (flags, line) => expect(failure(flags).line).toContain(line));
 });
 
-describe('automatic compaction', () => {
+describe('automatic compaction settings', () => {
   test.each([
     ['', undefined],
     ['--auto-compaction-retention=0', undefined],
@@ -257,7 +260,7 @@ describe('automatic compaction', () => {
       { mode: 'revision', retentionRevisions: 1000 },
     ],
     ['--auto-compaction-mode=revision --auto-compaction-retention=1us', { mode: 'revision', retentionRevisions: 1000 }],
-  ])('%s', (flags, wanted) => expect(config(flags).autoCompaction).toEqual(wanted));
+  ])('are derived from "%s"', (flags, wanted) => expect(config(flags).autoCompaction).toEqual(wanted));
 });
 
 describe('log rotation', () => {
@@ -271,9 +274,9 @@ describe('log rotation', () => {
       '{"MaxSize":1,"maxage":2,"maxbackups":3,"localtime":true,"compress":true}',
       { sizeBytesMax: 1_048_576, ageMsMax: 172_800_000, backupsMax: 3, localTime: true, compress: true },
     ],
-  ])('%s', (json, rotation) => expect(config(flags + json).log.rotation).toEqual(rotation));
+  ])('accepts the settings %s', (json, rotation) => expect(config(flags + json).log.rotation).toEqual(rotation));
 
-  test('by default', () => {
+  test('uses default settings if enabled, and is off otherwise', () => {
     expect(config('--enable-log-rotation --log-outputs=a.log').log.rotation).toEqual(byDefault);
     expect(config('--enable-log-rotation --log-outputs=stderr,stdout').log.outputs).toEqual(['stderr', 'stdout']);
     expect(config('--log-outputs=a.log').log.rotation).toBeUndefined();
@@ -301,7 +304,7 @@ describe('other rules', () => {
     ['--compact-hash-check-time=0', 'invalid value "0" for flag --compact-hash-check-time'],
   ])('%s fails', (flags, line) => expect(failure(flags).line).toContain(line));
 
-  test('limits beyond reason are warned about', () => {
+  test('an excessive quota or request size, and an unknown --metrics value, cause warnings', () => {
     expect(warnings('--quota-backend-bytes=8589934592 --max-request-bytes=10485760 --metrics=extensive')).toEqual([]);
     expect(warnings('--quota-backend-bytes=-1')).toEqual([]);
     const messages = warnings('--quota-backend-bytes=8589934593 --max-request-bytes=10485761 --metrics=foo').map(

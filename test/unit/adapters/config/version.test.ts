@@ -11,7 +11,7 @@ test("the program and the chart have the package's version", () => {
   });
 });
 
-test('the first line of --version is where tools look for the version', () => {
+test("the first line of --version has etcd's format, which tools parse", () => {
   const [first, ...rest] = versionText().split('\n');
   expect(first).toMatch(/^etcd Version: \d+\.\d+\.\d+$/);
   expect(first).toBe(`etcd Version: ${ETCD_COMPAT_VERSION}`);

@@ -1,4 +1,4 @@
-/** v3 discovery against a registry in memory. */
+/** v3 discovery against an in-memory registry. */
 import { describe, expect, test } from 'vitest';
 import {
   DiscoveryError,
@@ -13,14 +13,14 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 const SIZE = '/_etcd/registry/tok/_config/size';
 const MEMBERS = '/_etcd/registry/tok/members';
 
-/** Keys in the order they were written, as an etcd with one key per revision. */
+/** Keeps keys in write order, with one revision per key. */
 class MemoryRegistry {
   #revision = 1;
   readonly #rows = new Map<string, RegistryEntry>();
   readonly #watchers = new Set<(entry: RegistryEntry) => void>();
   failures = 0;
   refusal: Error | undefined;
-  /** Watches end with an error once, before they tell anything. */
+  /** So many watches fail before they deliver an event. */
   brokenWatches = 0;
   open = 0;
 
@@ -28,7 +28,7 @@ class MemoryRegistry {
     this.#revision++;
     const entry = { key, value, createRevision: this.#rows.get(key)?.createRevision ?? this.#revision };
     this.#rows.set(key, entry);
-    for (const tell of this.#watchers) tell(entry);
+    for (const notify of this.#watchers) notify(entry);
   }
 
   value(key: string): string | undefined {
@@ -37,7 +37,7 @@ class MemoryRegistry {
 
   client(): RegistryClient {
     this.open++;
-    const answer = async <T>(result: () => T): Promise<T> => {
+    const respond = async <T>(result: () => T): Promise<T> => {
       await Promise.resolve();
       if (this.failures > 0) {
         this.failures--;
@@ -51,21 +51,21 @@ class MemoryRegistry {
     });
     return {
       connect: () => (this.refusal === undefined ? Promise.resolve() : Promise.reject(this.refusal)),
-      get: (key) => answer(() => ({ entries: [this.#rows.get(key) ?? []].flat(), revision: this.#revision })),
-      list: (prefix) => answer(() => range(prefix)),
-      put: (key, value) => answer(() => this.put(key, value)),
+      get: (key) => respond(() => ({ entries: [this.#rows.get(key) ?? []].flat(), revision: this.#revision })),
+      list: (prefix) => respond(() => range(prefix)),
+      put: (key, value) => respond(() => this.put(key, value)),
       watch: async (prefix, _from, onEntries) => {
         if (this.brokenWatches > 0) {
           this.brokenWatches--;
           throw new Error('stream ended');
         }
         const { promise, resolve } = Promise.withResolvers<void>();
-        const tell = (entry: RegistryEntry): void => {
+        const notify = (entry: RegistryEntry): void => {
           if (entry.key.startsWith(prefix) && onEntries([entry])) resolve();
         };
-        this.#watchers.add(tell);
+        this.#watchers.add(notify);
         await promise;
-        this.#watchers.delete(tell);
+        this.#watchers.delete(notify);
       },
       close: () => void this.open--,
     };
@@ -82,7 +82,7 @@ function rig(size: string | null = '3') {
 }
 
 describe('initial members', () => {
-  test('all get the same list, in the order they registered', async () => {
+  test('all get the same member list, in registration order', async () => {
     const { join, registry } = rig();
     const joined = [join(0xabcn, 'n1=http://a:1,n1=http://b:1'), join(2n, 'n2=http://c:1'), join(1n, 'n0=http://d:1')];
     const all = await Promise.all(joined);
@@ -90,14 +90,14 @@ describe('initial members', () => {
     expect(registry.value(`${MEMBERS}/abc`)).toBe('n1=http://a:1,n1=http://b:1');
   });
 
-  test('one that registered before may come again', async () => {
+  test('may register again', async () => {
     const { join, registry } = rig('2');
     registry.put(`${MEMBERS}/5`, 'n1=http://a:1');
     registry.put(`${MEMBERS}/6`, 'n2=http://b:1');
     expect(await join(5n, 'n1=http://a:1')).toBe('n1=http://a:1,n2=http://b:1');
   });
 
-  test('what is not name=url does not count, nor does the same member twice', async () => {
+  test('ignore malformed and duplicate registrations', async () => {
     const { join, registry } = rig('2');
     registry.put(`${MEMBERS}/9`, 'garbage');
     const joined = join(5n, 'n1=http://a:1');
@@ -108,7 +108,7 @@ describe('initial members', () => {
   });
 });
 
-describe('it is final', () => {
+describe('discovery fails without a retry', () => {
   test.each([
     [null, 'discovery: size key not found'],
     ['x', 'discovery: size key is bad'],
@@ -122,14 +122,14 @@ describe('it is final', () => {
     expect(registry.value(`${MEMBERS}/1`)).toBeUndefined();
   });
 
-  test('when others were there first, and nothing is registered then', async () => {
+  test('when the cluster is already full, and does not register the member', async () => {
     const { join, registry } = rig('1');
     registry.put(`${MEMBERS}/9`, 'n9=http://z:1');
     await expect(join(1n, 'n1=http://a:1')).rejects.toThrow('discovery: cluster is full');
     expect(registry.value(`${MEMBERS}/1`)).toBeUndefined();
   });
 
-  test('when others were faster in the moment of registering', async () => {
+  test('when another member takes the last slot during the registration', async () => {
     const { registry, clock } = rig('1');
     const client = registry.client();
     const late: RegistryClient = {
@@ -152,7 +152,7 @@ describe('it is final', () => {
   });
 });
 
-test('a registry out of reach is asked again, after 2, 4, 8 … at most 256 seconds', async () => {
+test('an unreachable registry is retried with exponential backoff from 2 s to 256 s', async () => {
   const { join, registry, clock } = rig('1');
   registry.failures = 10;
   const waits: unknown[] = [];
@@ -171,7 +171,7 @@ test('a registry out of reach is asked again, after 2, 4, 8 … at most 256 seco
   expect(waits).toEqual(['2s', '4s', '8s', '16s', '32s', '64s', '128s', '256s', '256s', '256s']);
 });
 
-test('a watch that breaks is begun anew with what the registry holds then', async () => {
+test("a broken watch is restarted from the registry's current state", async () => {
   const { join, registry, clock } = rig('2');
   registry.brokenWatches = 1;
   let warned = false;

@@ -1,4 +1,4 @@
-/** --discovery-srv against a name service in memory. */
+/** --discovery-srv against an in-memory resolver. */
 import { describe, expect, test } from 'vitest';
 import { checkAdvertised } from '#adapters/discovery/advertised-match.ts';
 import type { NameService, SrvRecord } from '#adapters/discovery/name-service.ts';
@@ -7,7 +7,7 @@ import { searchNames } from '#adapters/discovery/system-name-service.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-function names(services: Record<string, SrvRecord[]>, hosts: Record<string, string>): NameService {
+function resolver(services: Record<string, SrvRecord[]>, hosts: Record<string, string>): NameService {
   return {
     srv: (service, domain) => {
       const records = services[service];
@@ -35,45 +35,45 @@ function query(changes: Partial<SrvQuery> = {}): SrvQuery {
   return { domain: 'x', serviceName: '', memberName: 'me', advertised, ...changes };
 }
 
-const found = (q: SrvQuery, n: NameService): Promise<string> => clusterFromSrv(q, n, silentLogger);
+const discover = (q: SrvQuery, n: NameService): Promise<string> => clusterFromSrv(q, n, silentLogger);
 
-describe('the initial cluster', () => {
-  test('has the hosts of the records; the own one by its address, the others numbered', async () => {
-    expect(await found(query(), names({ 'etcd-server': RECORDS }, HOSTS))).toBe(
+describe('the initial cluster from SRV records', () => {
+  test('lists all targets, names the local member by its address, and numbers the others', async () => {
+    expect(await discover(query(), resolver({ 'etcd-server': RECORDS }, HOSTS))).toBe(
       '0=http://b.x:2380,me=http://a.x:2380,1=http://c.x:2380',
     );
   });
 
-  test('the name of the service may have a suffix', async () => {
-    const n = names({ 'etcd-server-blue': [{ target: 'a.x', port: 2380 }] }, HOSTS);
-    expect(await found(query({ serviceName: 'blue' }), n)).toBe('me=http://a.x:2380');
+  test('honours a suffix of the service name', async () => {
+    const n = resolver({ 'etcd-server-blue': [{ target: 'a.x', port: 2380 }] }, HOSTS);
+    expect(await discover(query({ serviceName: 'blue' }), n)).toBe('me=http://a.x:2380');
   });
 
-  test('records for TLS are https, and count together with the others', async () => {
-    const n = names({ 'etcd-server-ssl': [{ target: 'b.x.', port: 1 }], 'etcd-server': RECORDS.slice(1, 2) }, HOSTS);
-    expect(await found(query(), n)).toBe('0=https://b.x:1,me=http://a.x:2380');
+  test('combines TLS records, as https URLs, with plain records', async () => {
+    const n = resolver({ 'etcd-server-ssl': [{ target: 'b.x.', port: 1 }], 'etcd-server': RECORDS.slice(1, 2) }, HOSTS);
+    expect(await discover(query(), n)).toBe('0=https://b.x:1,me=http://a.x:2380');
   });
 
-  test('a record without an address, or of this member with another scheme, is left out', async () => {
-    const n = names(
+  test("omits unresolvable records, and the local member's record with another scheme", async () => {
+    const n = resolver(
       { 'etcd-server-ssl': RECORDS, 'etcd-server': [{ target: 'gone.x.', port: 2380 }, ...RECORDS] },
       HOSTS,
     );
-    expect(await found(query(), n)).toBe(
+    expect(await discover(query(), n)).toBe(
       '0=https://b.x:2380,1=https://c.x:2380,0=http://b.x:2380,me=http://a.x:2380,1=http://c.x:2380',
     );
   });
 
-  test('an address of IPv6 is in brackets', async () => {
+  test('puts IPv6 addresses in brackets', async () => {
     const advertised = [{ text: 'http://[::1]:2380', secure: false, host: '::1', port: 2380 }];
-    const n = names({ 'etcd-server': [{ target: '::1', port: 2380 }] }, HOSTS);
-    expect(await found(query({ advertised }), n)).toBe('me=http://[::1]:2380');
+    const n = resolver({ 'etcd-server': [{ target: '::1', port: 2380 }] }, HOSTS);
+    expect(await discover(query({ advertised }), n)).toBe('me=http://[::1]:2380');
   });
 });
 
-describe('fails', () => {
+describe('SRV discovery fails', () => {
   test('without records', async () => {
-    await expect(found(query({ serviceName: 'n' }), names({}, HOSTS))).rejects.toThrow(
+    await expect(discover(query({ serviceName: 'n' }), resolver({}, HOSTS))).rejects.toThrow(
       'error querying DNS SRV records for _etcd-server-ssl-n lookup _etcd-server-ssl-n._tcp.x: no such host; ' +
         'error querying DNS SRV records for _etcd-server-n lookup _etcd-server-n._tcp.x: no such host',
     );
@@ -81,25 +81,27 @@ describe('fails', () => {
 
   test('when none of the records is this member', async () => {
     const q = query({ advertised: [{ text: 'http://10.9.9.9:2380', secure: false, host: '10.9.9.9', port: 2380 }] });
-    await expect(found(q, names({ 'etcd-server': RECORDS }, HOSTS))).rejects.toThrow(
+    await expect(discover(q, resolver({ 'etcd-server': RECORDS }, HOSTS))).rejects.toThrow(
       'cannot find local etcd member "me" in SRV records',
     );
   });
 
-  test('when what it advertises has no address', async () => {
+  test('when the advertised peer URL does not resolve', async () => {
     const q = query({ advertised: [{ text: 'http://gone.x:2380', secure: false, host: 'gone.x', port: 2380 }] });
-    await expect(found(q, names({ 'etcd-server': RECORDS }, HOSTS))).rejects.toThrow('lookup gone.x: no such host');
+    await expect(discover(q, resolver({ 'etcd-server': RECORDS }, HOSTS))).rejects.toThrow(
+      'lookup gone.x: no such host',
+    );
   });
 
-  test('when the only record is its own with another scheme', async () => {
-    const n = names({ 'etcd-server-ssl': [{ target: 'a.x.', port: 2380 }] }, HOSTS);
-    await expect(found(query(), n)).rejects.toThrow(
+  test("when the only record is the local member's, with another scheme", async () => {
+    const n = resolver({ 'etcd-server-ssl': [{ target: 'a.x.', port: 2380 }] }, HOSTS);
+    await expect(discover(query(), n)).rejects.toThrow(
       'bootstrap at https://a.x:2380 from DNS for etcd-server-ssl has scheme mismatch with expected peer http://10.0.0.1:2380',
     );
   });
 });
 
-describe('names that are looked for', () => {
+describe('search domains from resolv.conf', () => {
   const conf = 'nameserver 10.0.0.1\nsearch ns.svc.cluster.local svc.cluster.local.\noptions ndots:5\n';
 
   test.each([
@@ -111,11 +113,11 @@ describe('names that are looked for', () => {
       ['_s._tcp.a.b.c.d', '_s._tcp.a.b.c.d.ns.svc.cluster.local', '_s._tcp.a.b.c.d.svc.cluster.local'],
     ],
     ['_s._tcp.a.', conf, ['_s._tcp.a']],
-  ])('%s', (name, resolvConf, expected) => expect(searchNames(name, resolvConf)).toEqual(expected));
+  ])('are applied to %s', (name, resolvConf, expected) => expect(searchNames(name, resolvConf)).toEqual(expected));
 });
 
-describe('the own entry', () => {
-  const n = names({}, HOSTS);
+describe("the local member's entry in --initial-cluster", () => {
+  const n = resolver({}, HOSTS);
   const check = (listed: string[], advertised: string[], service = n, clock = new ManualClock()): Promise<void> =>
     checkAdvertised('me', listed, advertised, { names: service, clock });
 
@@ -127,7 +129,7 @@ describe('the own entry', () => {
       ['http://10.0.0.2:1', 'http://a.x:1'],
     ],
     [['http://[::1]:1'], ['http://v6.x:1']],
-  ])('%j is %j', async (listed, advertised) => {
+  ])('%j matches the advertised URLs %j', async (listed, advertised) => {
     await expect(check(listed, advertised)).resolves.toBeUndefined();
   });
 
@@ -136,11 +138,11 @@ describe('the own entry', () => {
     [['http://a.x:1'], ['https://10.0.0.1:1'], '--initial-cluster has me=http://a.x:1 but missing from --initial-'],
     [['http://localhost:1'], ['http://127.0.0.1:1'], 'missing from --initial-advertise-peer-urls=http://127.0.0.1:1'],
     [[], ['http://a.x:1'], '--initial-advertise-peer-urls has me=http://a.x:1 but missing from --initial-cluster='],
-  ])('%j is not %j', async (listed, advertised, message) => {
+  ])('%j does not match the advertised URLs %j', async (listed, advertised, message) => {
     await expect(check(listed, advertised)).rejects.toThrow(message);
   });
 
-  test('a name that is not known yet is asked for again, for thirty seconds', async () => {
+  test('is resolved again for 30 s if the DNS lookup fails', async () => {
     let asked = 0;
     const slow: NameService = {
       ...n,

@@ -82,7 +82,7 @@ async function rig() {
   const source = new Source();
   const clock = new ManualClock();
   const dashboard = await Dashboard.load({ source, clock, assets: ASSETS });
-  const ask = (
+  const fetchPath = (
     target: string,
     headers: Record<string, string> = {},
     method = 'GET',
@@ -103,27 +103,27 @@ async function rig() {
     return dashboard.handle(request, gateway);
   };
   const cluster = async (token?: string): Promise<ClusterView> => {
-    const { status, body } = await ask('/ui/api/cluster', token === undefined ? {} : { authorization: token });
+    const { status, body } = await fetchPath('/ui/api/cluster', token === undefined ? {} : { authorization: token });
     expect(status).toBe(200);
     return JSON.parse(body as string) as ClusterView;
   };
-  return { source, clock, ask, cluster };
+  return { source, clock, fetchPath, cluster };
 }
 
 describe('the dashboard', () => {
-  test('serves usage only beside the gateway, to a permitted user and for a valid query', async () => {
-    const { ask, source } = await rig();
-    expect(await ask('/ui/api/usage?prefix=7&keys=2')).toMatchObject({ status: 200 });
+  test('serves usage only if the gateway is enabled, to a permitted user, and for a valid query', async () => {
+    const { fetchPath, source } = await rig();
+    expect(await fetchPath('/ui/api/usage?prefix=7&keys=2')).toMatchObject({ status: 200 });
     expect(source.asked.map((query): unknown => JSON.parse(query))).toMatchObject([{ prefix: '7', keys: 2 }]);
-    expect(await ask('/ui/api/usage', {}, 'GET', false)).toMatchObject({ status: 404 });
-    expect(await ask('/ui/api/usage?keys=many')).toMatchObject({ status: 400 });
+    expect(await fetchPath('/ui/api/usage', {}, 'GET', false)).toMatchObject({ status: 404 });
+    expect(await fetchPath('/ui/api/usage?keys=many')).toMatchObject({ status: 400 });
     source.token = 'needed';
-    expect(await ask('/ui/api/usage')).toMatchObject({ status: 401 });
+    expect(await fetchPath('/ui/api/usage')).toMatchObject({ status: 401 });
   });
 
-  test('serves its page with a strict policy, and only once to who has it', async () => {
-    const { ask } = await rig();
-    const page = await ask('/ui/', { host: 'etcd.example:2379' });
+  test('serves its page with strict security headers, and does not resend it to a client that has it cached', async () => {
+    const { fetchPath } = await rig();
+    const page = await fetchPath('/ui/', { host: 'etcd.example:2379' });
     expect(page).toMatchObject({ status: 200, body: '<p>page</p>' });
     expect(page.headers).toMatchObject({
       'Content-Type': 'text/html; charset=utf-8',
@@ -131,20 +131,20 @@ describe('the dashboard', () => {
       'Cache-Control': 'no-cache',
     });
     const etag = page.headers['ETag'] ?? '';
-    expect(await ask('/ui/', { 'if-none-match': etag })).toMatchObject({ status: 304, body: '' });
+    expect(await fetchPath('/ui/', { 'if-none-match': etag })).toMatchObject({ status: 304, body: '' });
   });
 
-  test('is where /ui leads to; nothing else is there, and nothing can be sent to it', async () => {
-    const { ask } = await rig();
-    expect(await ask('/ui')).toMatchObject({ status: 307, headers: { Location: '/ui/' } });
+  test('redirects /ui, returns 404 for unknown paths, and rejects write methods', async () => {
+    const { fetchPath } = await rig();
+    expect(await fetchPath('/ui')).toMatchObject({ status: 307, headers: { Location: '/ui/' } });
     for (const path of ['/ui/nothing', '/ui/../metrics', '/ui/api/', '/ui/__proto__', '/ui/constructor']) {
-      expect(await ask(path)).toMatchObject({ status: 404 });
+      expect(await fetchPath(path)).toMatchObject({ status: 404 });
     }
-    expect(await ask('/ui/', {}, 'POST')).toMatchObject({ status: 405 });
-    expect(await ask('/ui/api/cluster', {}, 'PUT')).toMatchObject({ status: 405 });
+    expect(await fetchPath('/ui/', {}, 'POST')).toMatchObject({ status: 405 });
+    expect(await fetchPath('/ui/api/cluster', {}, 'PUT')).toMatchObject({ status: 405 });
   });
 
-  test('tells of all members, those that do not answer too', async () => {
+  test('reports all members, including unreachable ones', async () => {
     const { cluster } = await rig();
     const view = await cluster();
     expect(view).toMatchObject({ clusterId: 'c', gateway: true, revision: 7 });
@@ -155,7 +155,7 @@ describe('the dashboard', () => {
     ]);
   });
 
-  test('asks the members no more than once a second, whoever looks', async () => {
+  test('queries the members at most once per second, however many clients poll', async () => {
     const { source, clock, cluster } = await rig();
     await Promise.all([cluster(), cluster(), cluster()]);
     clock.advance(CACHED_MS - 1);
@@ -166,8 +166,8 @@ describe('the dashboard', () => {
     expect(source.asked).toHaveLength(4);
   });
 
-  test('tells what objects there are to who may read them, where keys can be read', async () => {
-    const { source, ask } = await rig();
+  test('lists Kubernetes objects only for permitted users, and only if the gateway is enabled', async () => {
+    const { source, fetchPath } = await rig();
     const names = ['a', 'b', 'c'];
     source.kvs = [...names, 'text'].map((name) => ({
       key: Buffer.from(`/registry/pods/${name}`),
@@ -180,29 +180,29 @@ describe('the dashboard', () => {
     const base64 = (text: string): string => encodeURIComponent(Buffer.from(text).toString('base64'));
     const all = `/ui/api/objects?key=${base64('/registry/')}&end=${base64('/registry0')}`;
     const namesOf = async (path: string): Promise<string[]> =>
-      (JSON.parse((await ask(path)).body as string) as ObjectView[]).map(({ name }) => name);
+      (JSON.parse((await fetchPath(path)).body as string) as ObjectView[]).map(({ name }) => name);
     expect(await namesOf(`${all}&limit=50`)).toEqual(names);
     expect(await namesOf(`${all}&limit=2`)).toEqual(['a', 'b']);
     expect(await namesOf(`/ui/api/objects?key=${base64('/registry/pods/b')}`)).toEqual(['b']);
-    expect(await ask(all, {}, 'GET', false)).toMatchObject({ status: 404 });
+    expect(await fetchPath(all, {}, 'GET', false)).toMatchObject({ status: 404 });
     source.token = 'token';
-    expect(await ask(all)).toMatchObject({ status: 401 });
+    expect(await fetchPath(all)).toMatchObject({ status: 401 });
   });
 
-  test('tells nothing to who may not look, even of what it just told another', async () => {
-    const { source, ask, cluster } = await rig();
+  test('returns 401 to an unauthorized client, even if the response is cached', async () => {
+    const { source, fetchPath, cluster } = await rig();
     source.token = 'token';
     await cluster('token');
     expect(source.asked).toEqual(['http://b token', 'http://c token']);
     for (const headers of [{}, { authorization: 'other' }]) {
-      const { status, body } = await ask('/ui/api/cluster', headers);
+      const { status, body } = await fetchPath('/ui/api/cluster', headers);
       expect(status).toBe(401);
       expect(JSON.parse(body as string)).toEqual({ error: expect.stringMatching(/^etcdserver: /), gateway: true });
     }
   });
 });
 
-describe('the policy', () => {
+describe('the Content-Security-Policy', () => {
   const directives = (host: string | undefined): Map<string, string> =>
     new Map(
       (securityHeaders(host)['Content-Security-Policy'] ?? '').split('; ').map((directive) => {
@@ -211,7 +211,7 @@ describe('the policy', () => {
       }),
     );
 
-  test('allows own files and the paths that read, nothing else', () => {
+  test("allows only the dashboard's own files and read-only API paths", () => {
     const policy = directives('etcd.example:2379');
     expect(policy.get('default-src')).toBe("'none'");
     expect(policy.get('script-src')).toBe("'self'");
@@ -227,7 +227,7 @@ describe('the policy', () => {
   });
 
   test.each([[undefined], ['[::1]:2379'], ["x; script-src 'unsafe-inline'"], ['a b'], ['']])(
-    'does not repeat the host %s',
+    'does not echo the missing or unsafe Host header %s',
     (host) => {
       expect(directives(host).get('connect-src')).toBe("'self'");
       expect(directives(host).get('script-src')).toBe("'self'");

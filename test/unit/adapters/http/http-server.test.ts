@@ -29,7 +29,7 @@ async function serve(
 }
 
 describe('HttpServer', () => {
-  it('passes on method, path, query and headers, and sends what the handler answers', async () => {
+  it('passes method, path, query and headers to the handler, and sends its response', async () => {
     const { url } = await serve((request) => ({
       status: 203,
       headers: { 'X-Thing': request.header('x-ask') ?? '' },
@@ -45,7 +45,7 @@ describe('HttpServer', () => {
     expect(await response.text()).toBe('PUT /a b 1+2 ü');
   });
 
-  it('gives the body to a handler that reads it, and goes on with the next request on the connection', async () => {
+  it('streams the body to the handler, and serves the next request even if the body was not fully read', async () => {
     const { url } = await serve(async (request) => {
       if (request.path === '/unread') return text(200, 'unread');
       let bytes = 0;
@@ -55,18 +55,18 @@ describe('HttpServer', () => {
       }
       return text(200, String(bytes > 0 && request.path === '/some' ? 'some' : bytes));
     });
-    for (const [path, answer] of [
+    for (const [path, expected] of [
       ['/all', '300000'],
       ['/unread', 'unread'],
       ['/some', 'some'],
       ['/all', '300000'],
     ]) {
       const response = await fetch(url + (path ?? ''), { method: 'POST', body: 'x'.repeat(300_000) });
-      expect(await response.text()).toBe(answer);
+      expect(await response.text()).toBe(expected);
     }
   });
 
-  it('sends an iterable as it comes, and ends it when the client is gone', async () => {
+  it('streams an iterable body, and closes it when the client disconnects', async () => {
     let isEnded = false;
     let signal: AbortSignal | undefined;
     const parts = async function* (): AsyncGenerator<string> {
@@ -95,7 +95,7 @@ describe('HttpServer', () => {
     expect(signal?.aborted).toBe(true);
   });
 
-  it('cuts a response short whose parts fail, and logs it', async () => {
+  it('aborts a response whose body fails, and logs the error', async () => {
     const error = vi.fn<Logger['error']>();
     const parts = async function* (): AsyncGenerator<string> {
       yield 'begin';
@@ -107,14 +107,14 @@ describe('HttpServer', () => {
     expect(error).toHaveBeenCalledOnce();
   });
 
-  it('answers HEAD without a body', async () => {
+  it('responds to HEAD without a body', async () => {
     const { url } = await serve(() => text(200, 'a body'));
     const response = await fetch(url, { method: 'HEAD' });
     expect(response.headers.get('content-length')).toBe('6');
     expect(await response.text()).toBe('');
   });
 
-  it('answers 500 to a handler that fails, and logs it', async () => {
+  it('responds with 500 if the handler throws, and logs the error', async () => {
     const error = vi.fn<Logger['error']>();
     const { url } = await serve(
       () => {
@@ -128,7 +128,7 @@ describe('HttpServer', () => {
     expect(error.mock.calls[0]?.[1]).toMatchObject({ path: '/path' });
   });
 
-  it('stops: idle connections at once, busy ones after their response', async () => {
+  it('on stop, closes idle connections immediately and busy ones after their response', async () => {
     let release: (() => void) | undefined;
     const { url, server } = await serve(async (request) => {
       if (request.path === '/slow') await new Promise<void>((resolve) => (release = resolve));
@@ -145,7 +145,7 @@ describe('HttpServer', () => {
     expect(server.connections).toBe(0);
   });
 
-  it('stops by force after the grace', async () => {
+  it('on stop, closes busy connections after the grace period', async () => {
     const { url, server } = await serve(() => new Promise(() => {}));
     const failed = fetch(url).then(
       () => 'answered',
@@ -156,7 +156,7 @@ describe('HttpServer', () => {
     expect(await failed).toBe('failed');
   });
 
-  it('closes connections that stay without a request, not those that wait for a response', async () => {
+  it('closes idle connections after a timeout, but not those that await a response', async () => {
     const handler: HttpHandler = async () => {
       await new Promise((resolve) => setTimeout(resolve, 1200));
       return text(200, 'late');
@@ -173,7 +173,7 @@ describe('HttpServer', () => {
     await vi.waitFor(() => expect(server.connections).toBe(0));
   });
 
-  it('ends a connection whose headers do not end, however lively it is, and no other', async () => {
+  it('closes a connection that trickles headers past the header timeout, but not an idle one', async () => {
     const { url, server } = await serve(() => text(200, 'here'), silentLogger, 60_000, 400);
     const idle = net.connect(Number(new URL(url).port), '127.0.0.1');
     // Between two requests.
@@ -190,30 +190,30 @@ describe('HttpServer', () => {
     idle.destroy();
   });
 
-  it('answers requests that come in one piece in their order, one at a time, and not too many', async () => {
-    let atOnce = 0;
-    let atOnceMost = 0;
+  it('serves pipelined requests in order, one at a time, up to a limit', async () => {
+    let concurrent = 0;
+    let concurrentMax = 0;
     const { url } = await serve(async ({ path }) => {
-      atOnceMost = Math.max(atOnceMost, ++atOnce);
+      concurrentMax = Math.max(concurrentMax, ++concurrent);
       await new Promise((resolve) => setTimeout(resolve, 2));
-      atOnce--;
+      concurrent--;
       return text(200, `<${path}>`);
     });
-    const ask = (count: number): Promise<string> => {
+    const sendPipelined = (count: number): Promise<string> => {
       const socket = net.connect(Number(new URL(url).port), '127.0.0.1');
-      let answers = '';
-      socket.on('error', () => {}).on('data', (chunk) => (answers += String(chunk)));
+      let responses = '';
+      socket.on('error', () => {}).on('data', (chunk) => (responses += String(chunk)));
       socket.write(
         Array.from(
           { length: count },
           (_, i) => `GET /${i} HTTP/1.1\r\nHost: x\r\n${i === count - 1 ? 'Connection: close\r\n' : ''}\r\n`,
         ).join(''),
       );
-      return new Promise((resolve) => socket.on('close', () => resolve(answers)));
+      return new Promise((resolve) => socket.on('close', () => resolve(responses)));
     };
-    const paths = [...(await ask(20)).matchAll(/<\/(\d+)>/g)].map(([, path]) => Number(path));
+    const paths = [...(await sendPipelined(20)).matchAll(/<\/(\d+)>/g)].map(([, path]) => Number(path));
     expect(paths).toEqual(Array.from({ length: 20 }, (_, i) => i));
-    expect(atOnceMost).toBe(1);
-    expect((await ask(500)).match(/<\/\d+>/g) ?? []).not.toContain('</499>');
+    expect(concurrentMax).toBe(1);
+    expect((await sendPipelined(500)).match(/<\/\d+>/g) ?? []).not.toContain('</499>');
   });
 });

@@ -13,14 +13,14 @@ const POD = {
 };
 const POD_FACTS = { ...POD, labels: Object.entries(POD.labels) };
 
-describe('what Kubernetes stored', () => {
-  test('in protobuf', () => {
+describe('objectFacts', () => {
+  test('reads the metadata of a protobuf object', () => {
     expect(objectFacts(storedObject(POD))).toEqual(POD_FACTS);
     const bare = { apiVersion: 'v1', kind: 'Node', name: 'n1' };
     expect(objectFacts(storedObject(bare))).toEqual({ ...bare, namespace: '', labels: [] });
   });
 
-  test('in JSON, as custom resources are', () => {
+  test('reads the metadata of a JSON object, such as a custom resource', () => {
     const { apiVersion, kind, createdSeconds, ...metadata } = POD;
     const creationTimestamp = new Date(createdSeconds * 1000).toISOString();
     const value = { apiVersion, kind, metadata: { ...metadata, creationTimestamp }, spec: { replicas: 2 } };
@@ -34,7 +34,7 @@ describe('what Kubernetes stored', () => {
     expect(objectFacts(Buffer.from(JSON.stringify(odd)))).toEqual({ ...facts, labels: [['0', 'x'], ['1', '']] }); // prettier-ignore
   });
 
-  test('has nothing of what a Secret holds, its annotations included', () => {
+  test('exposes neither the data nor the annotations of a Secret', () => {
     const applied = { 'kubectl.kubernetes.io/last-applied-configuration': '{"stringData":{"password":"hunter2"}}' };
     const rest = secretData({ password: 'hunter2' });
     const secret = { apiVersion: 'v1', kind: 'Secret', name: 'db', annotations: applied, rest };
@@ -43,24 +43,24 @@ describe('what Kubernetes stored', () => {
     expect(JSON.stringify(facts)).not.toContain('hunter2');
   });
 
-  test('is only marked if it is encrypted', () => {
+  test('only marks an encrypted object as encrypted', () => {
     expect(objectFacts(Buffer.from('k8s:enc:aescbc:v1:key1:x'))).toMatchObject({
       name: '',
       opaque: 'Encrypted by the API server (aescbc v1, key1)',
     });
   });
 
-  test('is nothing where something else was stored, or half of it', () => {
+  test('returns undefined for other values, and does not throw for damaged objects', () => {
     for (const text of ['', 'k8s', 'text', '{', '[]', '{}', '{"kind":"Pod"}']) {
       expect(objectFacts(Buffer.from(text))).toBeUndefined();
     }
-    const whole = storedObject(POD);
+    const complete = storedObject(POD);
     const random = new SeededRandom(1);
-    for (let end = 4; end < whole.length; end++) {
-      const damaged = Buffer.from(whole);
-      damaged[random.below(whole.length)] = random.below(256);
-      // Whatever it says, it comes back.
-      for (const value of [whole.subarray(0, end), damaged]) expect(() => objectFacts(value)).not.toThrow();
+    for (let end = 4; end < complete.length; end++) {
+      const damaged = Buffer.from(complete);
+      damaged[random.below(complete.length)] = random.below(256);
+      // Any result is acceptable, as long as it does not throw.
+      for (const value of [complete.subarray(0, end), damaged]) expect(() => objectFacts(value)).not.toThrow();
     }
   });
 });

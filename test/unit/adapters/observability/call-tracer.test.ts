@@ -1,4 +1,4 @@
-/** Which calls become spans, and what becomes of spans that nobody takes. */
+/** Which calls are traced, and what happens to spans that the collector does not accept. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { Code } from '#core/base/etcd-error.ts';
 import { CallTracer } from '#adapters/observability/call-tracer.ts';
@@ -31,7 +31,7 @@ const headers = (fields: Record<string, string> = {}): { get(name: string): stri
 const parent = (flags: string): { get(name: string): string | undefined } =>
   headers({ traceparent: `00-${TRACE}-b7ad6b7169203331-${flags}` });
 
-/** What the collector has when the tracer has stopped. */
+/** The spans that the collector holds after the tracer has stopped. */
 async function spansOf(
   samplesPerMillion: number,
   run: (tracer: CallTracer) => void,
@@ -44,7 +44,7 @@ async function spansOf(
 }
 
 describe('a span', () => {
-  test('says what was called, by whom, and how it ended; no more than it knows', async () => {
+  test('records the method, the peer and the status of a call', async () => {
     const [span, ...others] = await spansOf(1_000_000, (tracer) => {
       tracer.start(PATH, headers(), PEER)?.end(Code.OK, '');
     });
@@ -72,12 +72,12 @@ describe('a span', () => {
     [Code.DeadlineExceeded, { code: 2, message: 'why' }],
     [Code.InvalidArgument, { code: 0, message: '' }],
     [Code.Canceled, { code: 0, message: '' }],
-  ])('is an error where the server is to blame: code %i', async (code, status) => {
+  ])('has an error status only for server-side failures: code %i', async (code, status) => {
     const [span] = await spansOf(1_000_000, (tracer) => tracer.start(PATH, headers(), PEER)?.end(code, 'why'));
     expect(span).toMatchObject({ status, attributes: { 'rpc.grpc.status_code': String(code) } });
   });
 
-  test('of a peer without an address names none', async () => {
+  test('omits the peer address for a Unix socket client', async () => {
     const [span] = await spansOf(1_000_000, (tracer) => {
       tracer.start(PATH, headers(), { address: '@' })?.end(Code.OK, '');
     });
@@ -85,8 +85,8 @@ describe('a span', () => {
   });
 });
 
-describe('whether a call is traced', () => {
-  test('is for its parent to say, where it has one', async () => {
+describe('trace sampling', () => {
+  test('follows the sampled flag of a traceparent header', async () => {
     const spans = await spansOf(1_000_000, (tracer) => {
       expect(tracer.start(PATH, parent('00'), PEER)).toBeUndefined();
       tracer.start(PATH, parent('01'), PEER)?.end(Code.OK, '');
@@ -105,7 +105,7 @@ describe('whether a call is traced', () => {
     ['00', TRACE, '0'.repeat(16), '01'],
     ['00', TRACE.toUpperCase(), 'b7ad6b7169203331', '01'],
     ['00', TRACE.slice(1), 'b7ad6b7169203331', '01'],
-  ])('a parent that is none does not count: %s-%s-%s-%s', async (...parts) => {
+  ])('ignores the invalid traceparent %s-%s-%s-%s', async (...parts) => {
     const spans = await spansOf(1_000_000, (tracer) => {
       tracer.start(PATH, headers({ traceparent: parts.join('-') }), PEER)?.end(Code.OK, '');
     });
@@ -113,7 +113,7 @@ describe('whether a call is traced', () => {
     expect(spans[0]?.traceId).not.toBe(TRACE);
   });
 
-  test('is otherwise decided by the rate', async () => {
+  test('uses the sampling rate if there is no parent', async () => {
     await spansOf(250_000, (tracer) => {
       let traced = 0;
       for (let i = 0; i < 4000; i++) if (tracer.start(PATH, headers(), PEER) !== undefined) traced++;
@@ -123,7 +123,7 @@ describe('whether a call is traced', () => {
   });
 });
 
-test('what a collector does not take is dropped beyond a limit, and nobody waits for it', async () => {
+test('spans for a stuck collector are dropped above a limit, without blocking calls or shutdown', async () => {
   const collecting = await collector();
   collecting.isStuck = true;
   const tracer = tracerFor(collecting);

@@ -22,7 +22,7 @@ describe('createLogger', () => {
     );
   });
 
-  it('stamps the time now, never going back', () => {
+  it('writes current timestamps that never decrease', () => {
     const { lines, logger } = capture();
     const beforeMs = Date.now();
     for (let i = 0; i < 200; i++) logger.info('tick');
@@ -32,7 +32,7 @@ describe('createLogger', () => {
     expect(Date.parse(stamps.at(-1) ?? '')).toBeLessThanOrEqual(Date.now() + 5);
   });
 
-  it('changes its level for all that write to it, however early they were made', () => {
+  it('applies a level change to the root logger and all existing children', () => {
     const { lines, logger } = capture();
     const child = logger.child('a.ts');
     child.debug('no');
@@ -45,7 +45,7 @@ describe('createLogger', () => {
     expect(lines.map((line) => (JSON.parse(line) as { msg: string }).msg)).toEqual(['yes', 'yes']);
   });
 
-  it('keeps to its level, children too', () => {
+  it('filters by level, in child loggers too', () => {
     const { lines, logger } = capture({ level: 'warn' });
     const child = logger.child('a.ts');
     for (const log of [logger, child]) {
@@ -63,7 +63,7 @@ describe('createLogger', () => {
     expect(debug.lines).toHaveLength(1);
   });
 
-  it('writes for people when asked', () => {
+  it('writes tab-separated lines in console format', () => {
     const { lines, logger } = capture({ format: 'console' });
     logger.child('a.ts').info('hello', { b: 2 });
     logger.child('a.ts').info('plain');
@@ -71,7 +71,7 @@ describe('createLogger', () => {
     expect(lines[1]).toMatch(/\tplain\n$/);
   });
 
-  describe('on stderr', () => {
+  describe('logging to stderr', () => {
     const module = path.resolve(import.meta.dirname, '../../../../src/adapters/observability/logger.ts');
 
     function run(body: string, redirect = ''): { stdout: string; stderr: string; status: number | null } {
@@ -84,7 +84,7 @@ describe('createLogger', () => {
     }
     const flood = "for (let i = 0; i < 5000; i++) logger.info('line ' + i, { padding: 'x'.repeat(200) });";
 
-    it('writes every line in order, also right before a sudden end', () => {
+    it('writes every line in order, even right before a SIGKILL', () => {
       const numbers = (stderr: string): number[] =>
         [...stderr.matchAll(/"line (\d+)"/g)].map((match) => Number(match[1]));
       const few = "for (let i = 0; i < 100; i++) logger.info('line ' + i);";
@@ -92,14 +92,14 @@ describe('createLogger', () => {
       expect(numbers(run(`${flood} process.exit(0);`).stderr)).toEqual([...Array(5000).keys()]);
     });
 
-    it('survives a reader that is gone and a device that is full', () => {
+    it('survives a closed pipe and a full device', () => {
       for (const redirect of ['2> >(exec true)', '2>/dev/full', '2>&-']) {
         const { status, stdout } = run(`setTimeout(() => { ${flood} console.log('alive'); }, 30);`, redirect);
         expect([redirect, status, stdout]).toEqual([redirect, 0, 'alive\n']);
       }
     });
 
-    it('is not held up by a reader that does not read', () => {
+    it('does not block on a pipe that is not read', () => {
       const body = `
         const startedMs = performance.now();
         ${flood}

@@ -60,7 +60,7 @@ describe('MetricRegistry', () => {
     );
   });
 
-  it('exposes histograms cumulatively; a value on a bound belongs to it', () => {
+  it('exposes cumulative histogram buckets with inclusive upper bounds', () => {
     const r = new MetricRegistry();
     const cell = r.histograms('h', 'H.', exponentialBuckets(1, 2, 3), ['op']).with('x');
     for (const value of [0.5, 1, 1.5, 4, 4.1, 1e9]) cell.observe(value);
@@ -79,7 +79,7 @@ describe('MetricRegistry', () => {
     );
   });
 
-  it('reads collected values when asked, and refuses a name twice', () => {
+  it('reads collected values at scrape time, and rejects a duplicate name', () => {
     const r = new MetricRegistry();
     let revision = 7;
     r.gauge('g', 'G.').collect(() => revision);
@@ -89,7 +89,7 @@ describe('MetricRegistry', () => {
     expect(() => r.gauge('g', 'G.')).toThrow('registered twice');
   });
 
-  it('does not grow without bound when label values come from outside', () => {
+  it('limits the number of label values, and counts the rest as "other"', () => {
     const r = new MetricRegistry();
     const family = r.counters('c_total', 'C.', ['who']);
     for (let i = 0; i < 5000; i++) family.with(`client ${i}`).inc();
@@ -98,7 +98,7 @@ describe('MetricRegistry', () => {
     expect(shown.get('c_total{who="other"}')).toBe('3000');
   });
 
-  it('forgets children', () => {
+  it('stops exposing label sets that were removed', () => {
     const r = new MetricRegistry();
     const family = r.gauges('peers', 'P.', ['Remote']);
     family.with('a').set(1);
@@ -133,7 +133,7 @@ describe('etcd metrics', () => {
     for (const line of expected) expect(text).toContain(`# TYPE ${line}\n`);
   });
 
-  it('have the buckets of etcd, to the letter', () => {
+  it("have exactly etcd's histogram buckets", () => {
     const r = new MetricRegistry();
     createEtcdMetrics(r);
     const bounds = (name: string): string[] =>
@@ -150,7 +150,7 @@ describe('etcd metrics', () => {
     expect(bounds('etcd_disk_backend_snapshot_duration_seconds').slice(-3).join(' ')).toBe('327.68 655.36 +Inf');
   });
 
-  it('initialise every method and code of gRPC to 0 and count without a histogram unless extensive', () => {
+  it('initialise every gRPC method and code to 0, and add a histogram only in extensive mode', () => {
     const r = new MetricRegistry();
     const method = new GrpcMetrics(r, false).method('unary', 'etcdserverpb.KV', 'Range');
     const shown = samples(r.expose());
@@ -165,7 +165,7 @@ describe('etcd metrics', () => {
     expect(r.expose()).not.toContain('grpc_server_handling_seconds');
   });
 
-  it('bound the client versions they tell apart', () => {
+  it('limit the number of distinct client_api_version labels', () => {
     const r = new MetricRegistry();
     const grpc = new GrpcMetrics(r, false);
     for (let i = 0; i < 100; i++) grpc.clientRequest('unary', `3.${i}`);
@@ -175,7 +175,7 @@ describe('etcd metrics', () => {
     expect(shown.get('etcd_server_client_requests_total{client_api_version="other",type="unary"}')).toBe('36');
   });
 
-  it('cost next to nothing per request', () => {
+  it('add negligible CPU time per request', () => {
     const r = new MetricRegistry();
     const grpc = new GrpcMetrics(r, true);
     const methods = Array.from({ length: 45 }, (_, i) => grpc.method('unary', 's', `M${i}`));
@@ -196,7 +196,7 @@ describe('etcd metrics', () => {
     expect(microseconds).toBeLessThan(0.5);
   });
 
-  it('show the health endpoints', () => {
+  it('record the results of the health endpoints', () => {
     const r = new MetricRegistry();
     const health = new HealthEndpointMetrics(createEtcdMetrics(r));
     health.health(true);
@@ -209,7 +209,7 @@ describe('etcd metrics', () => {
 });
 
 describe('process metrics', () => {
-  it('read the process', () => {
+  it('report plausible values for the running process', () => {
     const r = new MetricRegistry();
     registerProcessMetrics(r);
     const shown = samples(r.expose());

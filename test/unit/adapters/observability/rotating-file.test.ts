@@ -30,7 +30,7 @@ function text(name: string): string {
 
 const files = (): string[] => readdirSync(dir).sort();
 
-test('the file is moved aside, with the time in its name, before it would get too long', () => {
+test('the log file is renamed with a timestamp before it would exceed its size limit', () => {
   const file = open();
   for (let i = 0; i < 5; i++) {
     file.write(`${i}${LINE}`);
@@ -46,7 +46,7 @@ test('the file is moved aside, with the time in its name, before it would get to
   expect(statSync(join(dir, 'etcd.log')).mode & 0o777).toBe(0o600);
 });
 
-test('goes on with the file of the last run, and rotates it when its turn has come', () => {
+test("the previous run's log file is reused, and rotated when it is full", () => {
   writeFileSync(join(dir, 'etcd.log'), LINE + LINE);
   const file = open();
   file.write(LINE);
@@ -54,7 +54,7 @@ test('goes on with the file of the last run, and rotates it when its turn has co
   expect(text('etcd.log')).toBe(LINE);
 });
 
-test('a line longer than a file stands alone', () => {
+test('a line longer than the size limit gets a file of its own', () => {
   const file = open({ sizeBytesMax: 10 });
   file.write(LINE);
   file.write(LINE);
@@ -73,7 +73,7 @@ test('rotations in one millisecond do not overwrite each other', () => {
   expect(files().map((name) => text(name)[0])).toEqual(['0', '1', '2', '3']);
 });
 
-test('only so many backups are kept, compressed ones among them, and nothing else is touched', async () => {
+test('only backupsMax backups are kept, including compressed ones, and unrelated files are untouched', async () => {
   const others = ['etcd-2026-01-01.log', 'etcd-x.log', 'other-2026-01-01T00-00-00.000.log', 'etcd.log.1'];
   const old = ['etcd-2025-01-01T00-00-00.000.log', 'etcd-2025-01-02T00-00-00.000.log.gz'];
   for (const name of [...others, ...old]) writeFileSync(join(dir, name), name);
@@ -88,7 +88,7 @@ test('only so many backups are kept, compressed ones among them, and nothing els
   );
 });
 
-test('backups beyond their age are deleted', async () => {
+test('backups older than the maximum age are deleted', async () => {
   writeFileSync(join(dir, 'etcd-2026-01-29T00-00-00.000.log'), 'young enough');
   writeFileSync(join(dir, 'etcd-2026-01-28T00-00-00.000.log'), 'old');
   await open({ ageMsMax: 3 * DAY_MS }).tidied();
@@ -104,7 +104,7 @@ test('backups are compressed', async () => {
   expect(gunzipSync(readFileSync(join(dir, 'etcd-2026-01-31T23-59-59.123.log.gz'))).toString()).toBe(LINE);
 });
 
-test('local time in names, read back as such', async () => {
+test('backup names can use local time, which the age check also assumes', async () => {
   const shift = new Date(nowMs).getTimezoneOffset() * 60_000;
   const file = open({ sizeBytesMax: 40, localTime: true, ageMsMax: DAY_MS });
   file.write(LINE);
@@ -114,7 +114,7 @@ test('local time in names, read back as such', async () => {
   expect(files()).toEqual([`etcd-${stamp}.log`, 'etcd.log']);
 });
 
-test('a file that somebody moved is made again', () => {
+test('a log file that was moved away is created again', () => {
   const file = open({ sizeBytesMax: 40 });
   file.write(LINE);
   renameSync(join(dir, 'etcd.log'), join(dir, 'moved'));
@@ -122,7 +122,7 @@ test('a file that somebody moved is made again', () => {
   expect(files()).toEqual(['etcd.log', 'moved']);
 });
 
-test('where no new file can be made, the log goes on in the old one, and tries again later', () => {
+test('logging continues in the old file if rotation fails, and rotation is retried later', () => {
   const file = open({ sizeBytesMax: 40 }, 'logs/etcd.log');
   file.write(LINE);
   renameSync(join(dir, 'logs'), join(dir, 'elsewhere'));
@@ -134,13 +134,13 @@ test('where no new file can be made, the log goes on in the old one, and tries a
   expect(text('logs/etcd.log')).toBe(LINE);
 });
 
-test('the directory is made', () => {
+test('missing parent directories are created', () => {
   const file = open({}, 'a/b/etcd.log');
   file.write(LINE);
   expect(text('a/b/etcd.log')).toBe(LINE);
 });
 
-test('as an output of the log', () => {
+test('a logger with rotation loses no line across files', () => {
   const path = join(dir, 'server.log');
   const logger = createLogger({ outputs: [path], rotation: { ...OPTIONS, sizeBytesMax: 2000 } });
   for (let i = 0; i < 100; i++) logger.info(`line ${i}`, { padding: 'x'.repeat(100) });

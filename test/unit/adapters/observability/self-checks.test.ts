@@ -38,7 +38,7 @@ test('a check that passes runs once per interval, and not after the stop', async
   expect(clock.hasTimers).toBe(false);
 });
 
-test('a rejection is a problem, is retried with backoff, and clears', async () => {
+test('a check that throws is reported as a problem, is retried with backoff, and clears on success', async () => {
   let isBroken = true;
   const { runs, pass, exported } = start(() => (isBroken ? Promise.reject(new Error('denied')) : Promise.resolve([])));
   await pass(100);
@@ -48,14 +48,14 @@ test('a rejection is a problem, is retried with backoff, and clears', async () =
   expect(exported().problems).toEqual([]);
 });
 
-test('requests start at most one run per gap', async () => {
+test('requested runs of a check are at least 2 s apart', async () => {
   const { checks, runs, pass } = start(() => Promise.resolve([]));
   await pass(9, () => checks.request());
   expect(runs.length).toBeGreaterThan(2);
   expect(Math.min(...runs.slice(1).map((atMs, at) => atMs - runs[at]!))).toBeGreaterThanOrEqual(2000);
 });
 
-test('a hung check is not started again, and its result counts from its beginning', async () => {
+test('a hung check is not started again, and the age of its result counts from its start', async () => {
   const hung = Promise.withResolvers<Problem<'backup'>[]>();
   const { checks, runs, pass, exported } = start(() => hung.promise);
   await pass(100, () => checks.request());

@@ -24,7 +24,7 @@ function encoded(encoder: StreamEncoder, messages: readonly Message[]): Buffer {
   return Buffer.from(out.finish());
 }
 
-/** `bytes` cut at the given places. */
+/** Splits `bytes` into chunks of the given lengths. */
 function cut(bytes: Uint8Array, lengths: readonly number[]): Uint8Array[] {
   const chunks: Uint8Array[] = [];
   let at = 0;
@@ -38,7 +38,7 @@ function cut(bytes: Uint8Array, lengths: readonly number[]): Uint8Array[] {
 
 function decodeAll(decoder: StreamDecoder, chunks: readonly Uint8Array[]): Message[] {
   const messages = chunks.flatMap((chunk) => decoder.decode(chunk));
-  // What was decoded must not share memory with the chunks it came in.
+  // Decoded messages must not share memory with the input chunks.
   for (const chunk of chunks) chunk.fill(0xee);
   return messages;
 }
@@ -64,7 +64,10 @@ const anyMessage: fc.Arbitrary<Message> = fc.record({
   responses: fc.constant([]),
 });
 
-/** Appends as a leader sends them: mostly going on, at times stepping back, in a new term, or of an older term. */
+/**
+ * Appends as a leader sends them: mostly consecutive, but sometimes stepping back, in a new term, or with entries of an
+ * older term.
+ */
 const appends: fc.Arbitrary<Message[]> = fc
   .array(
     fc.record({
@@ -90,7 +93,7 @@ const appends: fc.Arbitrary<Message[]> = fc
 const cuts = fc.array(fc.integer({ min: 1, max: 60 }), { maxLength: 200 });
 
 describe('chunk buffer', () => {
-  test('gives the bytes that were pushed, in whatever pieces', () => {
+  test('returns the pushed bytes for any chunk and read sizes', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 700 })), fc.array(fc.nat(1500)), (chunks, sizes) => {
         const buffer = new ChunkBuffer();
@@ -112,7 +115,7 @@ describe('chunk buffer', () => {
     );
   });
 
-  test('reads a number only when all of it is there', () => {
+  test('reads a number only once all its bytes have arrived', () => {
     const buffer = new ChunkBuffer();
     buffer.push(Uint8Array.of(0, 0, 0, 1, 0));
     expect(buffer.uint64()).toBeUndefined();
@@ -130,7 +133,7 @@ describe('chunk buffer', () => {
 });
 
 describe('message stream', () => {
-  test('a message has its length in front', () => {
+  test('each message is prefixed with its length', () => {
     const message = heartbeat(FROM, TO, 7);
     const body = encodeMessage(message);
     const out = encoded(new MessageEncoder(), [message]);
@@ -138,7 +141,7 @@ describe('message stream', () => {
     expect(out.subarray(8)).toEqual(Buffer.from(body));
   });
 
-  test('any messages in any pieces come out as they went in', () => {
+  test('random messages round-trip for any chunk boundaries', () => {
     fc.assert(
       fc.property(fc.array(anyMessage, { maxLength: 8 }), cuts, (messages, lengths) => {
         const chunks = cut(encoded(new MessageEncoder(), messages), lengths);
@@ -147,7 +150,7 @@ describe('message stream', () => {
     );
   });
 
-  test('link heartbeats are left out', () => {
+  test('the decoder drops link heartbeats', () => {
     const out = new FrameBuffer(0);
     const encoder = new MessageEncoder();
     encoder.encodeHeartbeat(out);
@@ -165,7 +168,7 @@ describe('message stream', () => {
     },
   );
 
-  test('an announced length takes no memory before the bytes are there', () => {
+  test('an announced length allocates no memory before the bytes arrive', () => {
     const before = process.memoryUsage();
     const decoders = Array.from({ length: 20 }, () => {
       const decoder = new MessageDecoder();
@@ -181,13 +184,13 @@ describe('message stream', () => {
 });
 
 describe('msgapp stream', () => {
-  test('the first append is whole, what goes on from it only entries and commit index', () => {
+  test('the first append is a full message, and consecutive ones carry only entries and the commit index', () => {
     const messages = [append(FROM, TO, 4, EMPTY), append(FROM, TO, 5, Uint8Array.of(1))];
     const out = encoded(new MsgAppEncoder(), messages);
-    const whole = encodeMessage(messages[0] as Message);
+    const full = encodeMessage(messages[0] as Message);
     expect(out[0]).toBe(2);
-    expect(out.readBigUInt64BE(1)).toBe(BigInt(whole.length));
-    const rest = out.subarray(9 + whole.length);
+    expect(out.readBigUInt64BE(1)).toBe(BigInt(full.length));
+    const rest = out.subarray(9 + full.length);
     expect(rest[0]).toBe(1);
     expect(rest.readBigUInt64BE(1)).toBe(1n);
     const size = Number(rest.readBigUInt64BE(9));
@@ -195,7 +198,7 @@ describe('msgapp stream', () => {
     expect(rest.length).toBe(25 + size);
   });
 
-  test('an append that does not go on is whole: another term, a step back, a gap, a previous entry of an older term', () => {
+  test('a full message is sent after a term change, a step back, a gap, or a previous entry of an older term', () => {
     const first = append(FROM, TO, 4, EMPTY);
     const others = [
       append(FROM, TO, 5, EMPTY, 2),
@@ -209,7 +212,7 @@ describe('msgapp stream', () => {
     }
   });
 
-  test('an append without entries goes on too', () => {
+  test('a consecutive append without entries also uses the compact form', () => {
     const messages = [append(FROM, TO, 4, EMPTY), { ...append(FROM, TO, 5, EMPTY), entries: [], commit: 5 }];
     const out = encoded(new MsgAppEncoder(), messages);
     const tail = out.subarray(out.length - 17);
@@ -217,7 +220,7 @@ describe('msgapp stream', () => {
     expect(new MsgAppDecoder(FROM, TO).decode(out)).toEqual(messages);
   });
 
-  test('any appends in any pieces come out as they went in', () => {
+  test('random appends round-trip for any chunk boundaries', () => {
     fc.assert(
       fc.property(appends, cuts, (messages, lengths) => {
         const chunks = cut(encoded(new MsgAppEncoder(), messages), lengths);
@@ -248,14 +251,14 @@ describe('msgapp stream', () => {
   test.for<[string, Uint8Array]>([
     ['a frame of unknown type', frame(3)],
     ['too many entries', frame(1, ENTRIES_PER_FRAME_MAX + 1)],
-    ['a count beyond all numbers', frame(1, Number.MAX_SAFE_INTEGER)],
+    ['an enormous entry count', frame(1, Number.MAX_SAFE_INTEGER)],
     ['an entry that is too large', frame(1, 2, MESSAGE_BYTES_MAX + 1)],
     ['a message that is too large', frame(2, MESSAGE_BYTES_MAX + 1)],
   ])('%s is refused', ([, bytes]) => {
     expect(() => new MsgAppDecoder(FROM, TO).decode(bytes)).toThrow(FrameError);
   });
 
-  test('entries that are too large together are refused', () => {
+  test('entries whose total size exceeds the limit are rejected', () => {
     const decoder = new MsgAppDecoder(FROM, TO, 100);
     const out = new FrameBuffer(0);
     out.byte(1);
@@ -266,13 +269,13 @@ describe('msgapp stream', () => {
   });
 });
 
-describe('hostile bytes', () => {
+describe('malformed input', () => {
   const decoders: [string, () => StreamDecoder][] = [
     ['message', () => new MessageDecoder(10_000)],
     ['msgapp', () => new MsgAppDecoder(FROM, TO, 10_000)],
   ];
 
-  /** Either messages come out, or one of the two errors. */
+  /** Expects either decoded messages or one of the two known errors. */
   function expectSurvived(decoder: StreamDecoder, chunks: readonly Uint8Array[]): void {
     try {
       for (const message of decodeAll(decoder, chunks)) expect(message.type).toBeTypeOf('number');
@@ -281,7 +284,7 @@ describe('hostile bytes', () => {
     }
   }
 
-  test.for(decoders)('random bytes on the %s stream end in a message or in an error', ([, create]) => {
+  test.for(decoders)('random bytes on the %s stream yield messages or a known error', ([, create]) => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 10 }), (chunks) =>
         expectSurvived(create(), chunks),
@@ -290,7 +293,7 @@ describe('hostile bytes', () => {
     );
   });
 
-  test.for(decoders)('damaged frames on the %s stream end in a message or in an error', ([name, create]) => {
+  test.for(decoders)('damaged frames on the %s stream yield messages or a known error', ([name, create]) => {
     const encode = (messages: Message[]): Buffer =>
       encoded(name === 'msgapp' ? new MsgAppEncoder() : new MessageEncoder(), messages);
     fc.assert(

@@ -26,21 +26,21 @@ async function listen(server: Server): Promise<number> {
 /** A dialer whose clock and name server the test controls. */
 function manualDialer() {
   const clock = new ManualClock();
-  const { promise: asked, resolve } = Promise.withResolvers<() => void>();
+  const { promise: lookedUp, resolve } = Promise.withResolvers<() => void>();
   const names = new NameLookup((_name, _options, callback) =>
     resolve(() => callback(null, [{ address: '127.0.0.1', family: 4 }])),
   );
   const dialer = new Dialer({ clock, names, timing: DEFAULT_TIMING });
   const get = (url: string) =>
     dialer.exchange(parsePeerAddress(url)!, { method: 'GET', path: '/', headers: {} }, EMPTY, 5000);
-  return { clock, asked, get };
+  return { clock, asked: lookedUp, get };
 }
 
 test('a slow name server uses up neither the dial timeout nor the response timeout', async () => {
   const port = await listen(createServer((_, response) => response.end('ok')));
-  const { clock, asked, get } = manualDialer();
+  const { clock, asked: lookedUp, get } = manualDialer();
   const response = get(`http://peer.test:${port}`);
-  const respond = await asked;
+  const respond = await lookedUp;
   await sleep(10);
   clock.advance(15_000);
   respond();
@@ -49,9 +49,9 @@ test('a slow name server uses up neither the dial timeout nor the response timeo
 });
 
 test('a name server that never responds fails the dial, with the name in the error', async () => {
-  const { clock, asked, get } = manualDialer();
+  const { clock, asked: lookedUp, get } = manualDialer();
   const response = get('http://peer.test:1');
-  await asked;
+  await lookedUp;
   await sleep(10);
   clock.advance(DEFAULT_TIMING.lookupMs);
   await expect(response).rejects.toThrow('no address for peer.test after 30000 ms');

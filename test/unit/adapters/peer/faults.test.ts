@@ -1,4 +1,4 @@
-/** What goes wrong between members: lost connections, slow and silent ones, the wrong ones. */
+/** Faults between members: lost connections, slow and silent peers, and wrong peers. */
 import { createServer, connect as dial, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { MessageType } from '#core/gen/raftpb.ts';
@@ -29,7 +29,7 @@ afterEach(async () => {
   await stopAll();
 });
 
-/** What a dialing peer says first. */
+/** The request with which a peer opens a stream. */
 function streamRequest(kind: string, from: bigint, to: bigint): string {
   const headers = {
     Host: 'peer',
@@ -43,7 +43,7 @@ function streamRequest(kind: string, from: bigint, to: bigint): string {
   return [`GET /raft/stream/${kind}/${from.toString(16)} HTTP/1.1`, ...lines, '', ''].join('\r\n');
 }
 
-/** Accepts connections and does with each what `serve` does. */
+/** Accepts connections and passes each to `serve`. */
 async function listener(serve: (socket: Socket, count: number) => void): Promise<{ url: string; count: () => number }> {
   let count = 0;
   const sockets = new Set<Socket>();
@@ -70,8 +70,8 @@ async function expectHeard(from: TestNode, to: TestNode): Promise<void> {
   }
 }
 
-describe('a peer that goes away', () => {
-  test('is noticed, and found again when it is back at its address', async () => {
+describe('a lost peer', () => {
+  test('is reported as unreachable, and is reconnected when it returns at the same address', async () => {
     const [a, b] = await startPair();
     const { port } = b;
     await b.stop();
@@ -89,7 +89,7 @@ describe('a peer that goes away', () => {
     await expectHeard(again, a);
   });
 
-  test('is noticed where its listener outlives its streams for a moment, as in a process that is being ended', async () => {
+  test('is reported as gone even if its listener briefly outlives its streams, as in an exiting process', async () => {
     const streams: Socket[] = [];
     const late: Socket[] = [];
     const dying = createServer((socket) => {
@@ -116,7 +116,7 @@ describe('a peer that goes away', () => {
     await expectSoon(() => a.handler.gone.includes(0xbn));
   });
 
-  test('is found at a new address after updatePeer', async () => {
+  test('is reconnected at a new address after updatePeer', async () => {
     const [a, b] = await startPair();
     await b.stop();
     const moved = await TestNode.start({ id: b.id });
@@ -126,7 +126,7 @@ describe('a peer that goes away', () => {
     await expectHeard(a, moved);
   });
 
-  test('is found where its name leads to now', async () => {
+  test('is reconnected after its DNS name resolves to a new address', async () => {
     let address = '127.0.0.1';
     let lookups = 0;
     const names = new NameLookup((hostname, _, callback) => {
@@ -150,7 +150,7 @@ describe('a peer that goes away', () => {
     expect(lookups).toBeGreaterThan(before);
   });
 
-  test('is tried at its other address', async () => {
+  test('is tried at its other URLs', async () => {
     const a = await TestNode.start({ id: 0xan });
     const b = await TestNode.start({ id: 0xbn });
     const dead = `http://127.0.0.1:${await freePort()}`;
@@ -161,7 +161,7 @@ describe('a peer that goes away', () => {
     await expectHeard(b, a);
   });
 
-  test('that only keeps silent is given up and dialed again', async () => {
+  test('that stays connected but silent times out and is dialed again', async () => {
     let givenUp = 0;
     const silent = await listener((socket) => {
       socket.write('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n');
@@ -174,7 +174,7 @@ describe('a peer that goes away', () => {
     await expectSoon(() => givenUp >= 2 && silent.count() >= 6);
   });
 
-  test('that sends garbage is dialed again, and nothing of it gets through', async () => {
+  test('that sends garbage is dialed again, and no message is delivered', async () => {
     const garbled = await listener((socket) => {
       socket.write(
         'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n8\r\n\xff\xff\xff\xff\xff\xff\xff\xff\r\n',
@@ -193,7 +193,7 @@ describe('a peer that does not read', () => {
   const data = new Uint8Array(100_000);
   const limits = { streamMessagesMax: 200, streamBytesMax: 2 << 20 };
 
-  /** Dials the msgapp stream and takes nothing from it. */
+  /** Opens the msgapp stream and never reads from it. */
   async function stalledReader(a: TestNode): Promise<Socket> {
     const socket = dial(a.port, '127.0.0.1');
     socket.on('error', () => {});
@@ -203,7 +203,7 @@ describe('a peer that does not read', () => {
     return socket;
   }
 
-  test('costs bounded memory: what does not fit is dropped, counted and reported', async () => {
+  test('costs bounded memory: excess messages are dropped, counted and reported', async () => {
     const a = await TestNode.start({ id: 0xan, transport: { limits, timing: { ...FAST, writeMs: 60_000 } } });
     a.transport.addPeer(0xbn, [`http://127.0.0.1:${await freePort()}`]);
     await stalledReader(a);
@@ -218,12 +218,12 @@ describe('a peer that does not read', () => {
     expect(a.handler.unreachable.length).toBe(dropped);
   });
 
-  test('loses its connection when nothing leaves for the write timeout', async () => {
+  test('is disconnected after the write timeout', async () => {
     const a = await TestNode.start({ id: 0xan, transport: { limits } });
     a.transport.addPeer(0xbn, [`http://127.0.0.1:${await freePort()}`]);
     const socket = await stalledReader(a);
     const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
-    // More than the kernel's buffers take.
+    // More than the kernel's buffers hold.
     for (let i = 0; i < 500; i++) {
       a.transport.send([append(a.id, 0xbn, i, data)]);
       if (i % 20 === 0) await sleep(1);
@@ -234,7 +234,7 @@ describe('a peer that does not read', () => {
     expect(socket.bytesRead).toBeLessThan(500 * data.length);
   });
 
-  test('does not hold up another one', async () => {
+  test('does not delay messages to other peers', async () => {
     const [a, b] = await startPair({ transport: { limits, timing: { ...FAST, writeMs: 60_000 } } });
     a.transport.addPeer(0xcn, [`http://127.0.0.1:${await freePort()}`]);
     const socket = dial(a.port, '127.0.0.1');
@@ -249,7 +249,7 @@ describe('a peer that does not read', () => {
 });
 
 describe('without streams', () => {
-  test('messages go by post, also to a member that is not known yet', async () => {
+  test('messages are sent by POST, even to a member that does not know the sender yet', async () => {
     const port = await freePort();
     const a = await TestNode.start({ id: 0xan, port });
     const b = await TestNode.start({ id: 0xbn });
@@ -265,7 +265,7 @@ describe('without streams', () => {
     await expectSoon(() => a.handler.received.length === 1);
   });
 
-  test('a member is answered where it says that it is', async () => {
+  test('responses to an unknown member go to the URL that it advertises', async () => {
     const a = await TestNode.start({ id: 0xan });
     const b = await TestNode.start({ id: 0xbn });
     const elsewhere = await TestNode.start({ id: a.id });
@@ -278,18 +278,18 @@ describe('without streams', () => {
     expect(a.handler.received).toEqual([]);
   });
 
-  test('a post that fails is reported', async () => {
+  test('a failed POST reports the peer as unreachable, but not as gone', async () => {
     const a = await TestNode.start({ id: 0xan });
     a.transport.addPeer(0xbn, [`http://127.0.0.1:${await freePort()}`]);
     a.transport.send([heartbeat(a.id, 0xbn)]);
     await expectSoon(() => a.handler.unreachable.length === 1);
     expect(a.metrics.get('sentFailures', 'b')).toBe(1);
-    // It was never there.
+    // The peer was never connected.
     await sleep(100);
     expect(a.handler.gone).toEqual([]);
   });
 
-  test('posts that wait are bounded', async () => {
+  test('the queue of pending POSTs is bounded', async () => {
     const stuck = await listener(() => {});
     const a = await TestNode.start({
       id: 0xan,
@@ -300,7 +300,7 @@ describe('without streams', () => {
     expect(a.handler.unreachable.length).toBe(20);
   });
 
-  test('a member that is no peer is remembered only with its cluster, and only so many', async () => {
+  test('unknown senders are remembered only if they are of the same cluster, and only up to a limit', async () => {
     const port = await freePort();
     const stranger = await TestNode.start({ id: 0xdn, clusterId: 0xbadn, port });
     const b = await TestNode.start({ id: 0xbn });
@@ -314,8 +314,8 @@ describe('without streams', () => {
   });
 });
 
-describe('members that must not talk', () => {
-  test('a removed member is told so by its streams and by its posts', async () => {
+describe('rejected peers', () => {
+  test('a removed member learns of its removal on both streams and POSTs', async () => {
     const a = await TestNode.start({ id: 0xan });
     const b = await TestNode.start({ id: 0xbn });
     b.handler.removed.add(a.id);
@@ -330,7 +330,7 @@ describe('members that must not talk', () => {
     expect(b.handler.removedCalls).toBe(0);
   });
 
-  test('a member that passes on what a removed one asks is not told that it was removed itself', async () => {
+  test("a member that forwards a removed member's message is not treated as removed itself", async () => {
     const a = await TestNode.start({ id: 0xan });
     const b = await TestNode.start({ id: 0xbn });
     b.handler.removed.add(0xcn);
@@ -378,7 +378,7 @@ describe('members that must not talk', () => {
     expect(a.metrics.get('receivedFailures', 'b')).toBeGreaterThan(0);
   });
 
-  test('another member at the address of the expected one gets nothing', async () => {
+  test("a different member at the expected peer's address receives nothing", async () => {
     const a = await TestNode.start({ id: 0xan });
     const c = await TestNode.start({ id: 0xcn });
     c.transport.addPeer(a.id, [a.url]);
@@ -392,8 +392,8 @@ describe('members that must not talk', () => {
   });
 });
 
-describe('the end', () => {
-  test('what was sent just before a peer is removed still arrives', async () => {
+describe('transport lifecycle', () => {
+  test('messages sent just before a peer is removed still arrive', async () => {
     const [a, b] = await startPair();
     a.transport.send([append(a.id, b.id, 1, Uint8Array.of(1)), heartbeat(a.id, b.id, 2)]);
     a.transport.removePeer(b.id);
@@ -402,7 +402,7 @@ describe('the end', () => {
     a.transport.send([heartbeat(a.id, b.id)]);
   });
 
-  test('what was sent just before the stop still arrives, and the stop is quick', async () => {
+  test('messages sent just before stop() still arrive, and stop() returns quickly', async () => {
     const [a, b] = await startPair();
     const started = performance.now();
     a.transport.send([{ ...newMessage(MessageType.MsgTimeoutNow, b.id), from: a.id, term: 1 }]);
@@ -414,7 +414,7 @@ describe('the end', () => {
     expect(a.handler.unreachable.length).toBe(length);
   });
 
-  test('an address in use is refused with its URL', async () => {
+  test('listening on an address in use fails with its URL in the error', async () => {
     const a = await TestNode.start({ id: 0xan });
     const b = new TestNode({ id: 0xbn, port: a.port });
     await expect(b.transport.listen()).rejects.toThrow(`cannot listen on ${a.url}`);

@@ -1,4 +1,4 @@
-/** JSON from other members: whatever comes, it is read or refused as text of the wrong form. */
+/** Any JSON from a peer either parses or is rejected as malformed. */
 import { describe, expect, test } from 'vitest';
 import { AssertionError } from '#core/base/assert.ts';
 import { SeededRandom } from '#core/base/random.ts';
@@ -13,7 +13,7 @@ const SEEDS = [
   '{"header":{"cluster_id":14841639068965178418,"member_id":10276657743932975437,"revision":5,"raft_term":2},"hash":77,"compact_revision":3,"hash_revision":5}',
   '{"revision":12}',
 ];
-const PIECES = [
+const FRAGMENTS = [
   '{',
   '}',
   '[',
@@ -30,12 +30,12 @@ const PIECES = [
   '\u0000',
 ];
 
-function altered(text: string, random: SeededRandom): string {
+function mutated(text: string, random: SeededRandom): string {
   let out = text;
   for (let changes = random.below(4); changes >= 0; changes--) {
     const at = random.below(out.length + 1);
     const removed = random.below(4) === 0 ? random.below(12) : 0;
-    out = out.slice(0, at) + (PIECES[random.below(PIECES.length)] ?? '') + out.slice(at + removed);
+    out = out.slice(0, at) + (FRAGMENTS[random.below(FRAGMENTS.length)] ?? '') + out.slice(at + removed);
   }
   return out;
 }
@@ -48,13 +48,13 @@ const PARSERS: [string, (text: string) => unknown][] = [
   ['a member', (text) => decodeMember(new TextEncoder().encode(text))],
 ];
 
-describe('JSON of peers', () => {
-  test.each(PARSERS)('%s', (_, parse) => {
+describe('input from peers', () => {
+  test.each(PARSERS)('the parser for %s accepts mutated JSON or throws an expected error type', (_, parse) => {
     let refused = 0;
     let read = 0;
     for (let seed = 0; seed < 2000; seed++) {
       const random = new SeededRandom(seed);
-      const text = seed < SEEDS.length ? (SEEDS[seed] ?? '') : altered(SEEDS[seed % SEEDS.length] ?? '', random);
+      const text = seed < SEEDS.length ? (SEEDS[seed] ?? '') : mutated(SEEDS[seed % SEEDS.length] ?? '', random);
       try {
         parse(text);
         read++;
@@ -69,7 +69,7 @@ describe('JSON of peers', () => {
     expect(read).toBeGreaterThan(20);
   });
 
-  test('what is not there is told', () => {
+  test('JSON with missing or mistyped fields throws SyntaxError', () => {
     for (const text of ['', 'null', '7', '"x"', '{}']) expect(() => parseMembers(text), text).toThrow(SyntaxError);
     for (const text of ['', 'null', '[]', '{"etcdserver":3}'])
       expect(() => parseVersions(text), text).toThrow(SyntaxError);
@@ -78,15 +78,15 @@ describe('JSON of peers', () => {
   });
 });
 
-test('headers of peers', () => {
+test('mutated request headers never make the compatibility check throw', () => {
   const self = { id: 1n, clusterId: 0xabcn, serverVersion: '3.6.12', urls: [] };
   const good = { 'x-server-version': '3.5.30', 'x-min-cluster-version': '3.0.0', 'x-etcd-cluster-id': 'abc' };
   expect(refusal(self, good)).toBeUndefined();
   for (let seed = 0; seed < 500; seed++) {
     const random = new SeededRandom(seed);
-    const headers = Object.fromEntries(Object.entries(good).map(([name, value]) => [name, altered(value, random)]));
+    const headers = Object.fromEntries(Object.entries(good).map(([name, value]) => [name, mutated(value, random)]));
     expect(['incompatible version', 'cluster ID mismatch', undefined]).toContain(refusal(self, headers));
-    const id = parseHexId(altered('8e9e05c52164694d', random));
+    const id = parseHexId(mutated('8e9e05c52164694d', random));
     expect(id === undefined || (id >= 0n && id < 2n ** 64n)).toBe(true);
   }
 });

@@ -77,7 +77,7 @@ test('an expired or unknown lease neither delays nor fails the rest of its batch
   expect(await expired).toContain('requested lease not found');
 });
 
-test('a member that no longer leads fails the batch, which is not repeated one by one', async () => {
+test('a former leader fails the entire batch, and its renewals are not retried individually', async () => {
   const { leader, renew } = await connect();
   leader.isLeader = false;
   const results = await Promise.allSettled([1n, 2n, 3n].map(renew));
@@ -90,7 +90,7 @@ test('a truncated batch gets status 400', async () => {
   expect((await fetch(url + BATCH_PATHS.renew, { method: 'POST', body: new Uint8Array(9) })).status).toBe(400);
 });
 
-test('a member that serves no batches is offered one again after a minute', async () => {
+test('batching is tried again after a minute on a member that did not support it', async () => {
   const clock = new ManualClock();
   let offers = 0;
   const batcher = new LeaseBatcher({

@@ -6,8 +6,8 @@ import { PATIENT, append, heartbeat, startPair, stopAll, expectSoon } from './su
 
 afterEach(stopAll);
 
-describe('messages', () => {
-  test('of every kind arrive, whole', async () => {
+describe('Raft messages between two transports', () => {
+  test('of every type arrive unchanged', async () => {
     const [a, b] = await startPair({ transport: { timing: PATIENT } });
     const types = Object.values(MessageType).filter((type) => !isLocalMessage(type) && type !== MessageType.MsgSnap);
     const sent = types.map((type) => ({
@@ -30,7 +30,7 @@ describe('messages', () => {
     expect(a.handler.unreachable).toEqual([]);
   });
 
-  test('of one stream keep their order', async () => {
+  test('keep their order within a stream', async () => {
     const [a, b] = await startPair({ transport: { timing: PATIENT } });
     for (let i = 0; i < 2000; i++) {
       a.transport.send([append(a.id, b.id, i, new Uint8Array(i % 300)), heartbeat(a.id, b.id, i)]);

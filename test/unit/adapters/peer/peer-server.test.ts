@@ -4,12 +4,12 @@ import { PeerServer } from '#adapters/peer/peer-server.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 
-describe('what goes wrong in answering a peer', () => {
+describe('an exception in a peer route', () => {
   const unhandled: unknown[] = [];
   const note = (reason: unknown): void => void unhandled.push(reason);
   let listeners: NodeJS.UnhandledRejectionListener[] = [];
 
-  /** The process would end with it, and so would the tests. */
+  /** An unhandled rejection would end the test process. */
   beforeEach(() => {
     unhandled.length = 0;
     listeners = process.listeners('unhandledRejection');
@@ -22,8 +22,8 @@ describe('what goes wrong in answering a peer', () => {
     for (const listener of listeners) process.on('unhandledRejection', listener);
   });
 
-  /** The answer to a request whose route throws this. */
-  async function answerTo(problem: Error): Promise<string> {
+  /** The response to a request whose route throws this error. */
+  async function responseTo(problem: Error): Promise<string> {
     async function failing(): Promise<boolean> {
       await Promise.resolve();
       throw problem;
@@ -45,14 +45,14 @@ describe('what goes wrong in answering a peer', () => {
     }
   }
 
-  test('is its own affair', async () => {
-    expect(await answerTo(new Error('the disk is full'))).toContain('500');
+  test('yields status 500, and does not end the process', async () => {
+    expect(await responseTo(new Error('the disk is full'))).toContain('500');
     expect(unhandled).toEqual([]);
   });
 
-  test('but ends the process where a state was found that cannot be', async () => {
+  test('ends the process if it is a failed assertion', async () => {
     const broken = new AssertionError('a committed entry conflicts with the leader');
-    expect(await answerTo(broken)).toContain('500');
+    expect(await responseTo(broken)).toContain('500');
     expect(unhandled).toEqual([broken]);
   });
 });

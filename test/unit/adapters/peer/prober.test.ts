@@ -4,7 +4,7 @@ import { TestNode, connect, expectSoon, startPair, stopAll } from './support/nod
 
 afterEach(stopAll);
 
-test('probing tells the round trip, and that a peer is gone', async () => {
+test('the prober measures the round-trip time, and detects a lost peer', async () => {
   const startedMs = performance.now();
   const [a, b] = await startPair();
   expect(a.transport.roundTrip(0xffn)).toBeUndefined();
@@ -20,7 +20,7 @@ test('probing tells the round trip, and that a peer is gone', async () => {
   expect(a.transport.roundTrip(b.id)?.lost).toBeGreaterThan(0);
 });
 
-test('probing tells how far the clocks are apart', async () => {
+test('the prober measures the clock difference between members', async () => {
   const ahead = new NodeClock();
   ahead.wallMs = () => Date.now() + 60_000;
   const a = await TestNode.start({ id: 0xan });

@@ -18,16 +18,16 @@ interface TestSource extends OutgoingSnapshot {
   yielded: number;
 }
 
-/** Yields what `pieces` makes. */
+/** A snapshot source that yields the generated chunks. */
 function sourceOf(
   sizeBytes: number,
-  pieces: (count: (bytes: number) => void) => AsyncIterable<Uint8Array>,
+  generate: (count: (bytes: number) => void) => AsyncIterable<Uint8Array>,
 ): TestSource {
   const source: TestSource = {
     outcomes: [],
     yielded: 0,
     sizeBytes,
-    chunks: () => pieces((bytes) => (source.yielded += bytes)),
+    chunks: () => generate((bytes) => (source.yielded += bytes)),
     done: (ok) => source.outcomes.push(ok),
   };
   return source;
@@ -49,25 +49,28 @@ async function contents(source: OutgoingSnapshot): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-describe('a snapshot', () => {
-  test.for([[0], [1], [70_000], [20_000_000]])('of %d bytes arrives whole, after its message', async ([size = 0]) => {
-    const [a, b] = await startPair({ transport: { timing: PATIENT } });
-    const source = database(size);
-    const message = snapshotMessage(a.id, b.id);
-    a.transport.sendSnapshot(message, source);
-    await expectSoon(() => a.handler.snapshotReports.length === 1);
-    expect(a.handler.snapshotReports).toEqual([{ id: b.id, ok: true }]);
-    expect(source.outcomes).toEqual([true]);
-    expect(b.handler.received).toEqual([message]);
-    const [got] = b.handler.databases;
-    expect(Buffer.compare(got ?? Buffer.of(1), await contents(database(size)))).toBe(0);
-    expect(a.metrics.get('send successes', 'b')).toBe(1);
-    expect(a.metrics.get('send inflights', 'b')).toBe(0);
-    expect(b.metrics.get('receive successes', 'a')).toBe(1);
-    expect(a.handler.unreachable).toEqual([]);
-  });
+describe('a snapshot transfer', () => {
+  test.for([[0], [1], [70_000], [20_000_000]])(
+    'of %d bytes arrives complete, after its Raft message',
+    async ([size = 0]) => {
+      const [a, b] = await startPair({ transport: { timing: PATIENT } });
+      const source = database(size);
+      const message = snapshotMessage(a.id, b.id);
+      a.transport.sendSnapshot(message, source);
+      await expectSoon(() => a.handler.snapshotReports.length === 1);
+      expect(a.handler.snapshotReports).toEqual([{ id: b.id, ok: true }]);
+      expect(source.outcomes).toEqual([true]);
+      expect(b.handler.received).toEqual([message]);
+      const [got] = b.handler.databases;
+      expect(Buffer.compare(got ?? Buffer.of(1), await contents(database(size)))).toBe(0);
+      expect(a.metrics.get('send successes', 'b')).toBe(1);
+      expect(a.metrics.get('send inflights', 'b')).toBe(0);
+      expect(b.metrics.get('receive successes', 'a')).toBe(1);
+      expect(a.handler.unreachable).toEqual([]);
+    },
+  );
 
-  test('that is an image is refused by who cannot know whom it is from', async () => {
+  test('of a database image is rejected by a receiver that cannot authenticate the sender', async () => {
     const [a, b] = await startPair({ transport: { timing: PATIENT } });
     const source = { ...database(10), isImage: true };
     a.transport.sendSnapshot(snapshotMessage(a.id, b.id), source);
@@ -75,7 +78,7 @@ describe('a snapshot', () => {
     expect([a.handler.snapshotReports, b.handler.received]).toEqual([[{ id: b.id, ok: false }], []]);
   });
 
-  test('does not hold up other messages', async () => {
+  test('does not delay other messages', async () => {
     const [a, b] = await startPair({ transport: { timing: PATIENT } });
     let release = (): void => {};
     const held = new Promise<void>((resolve) => (release = resolve));
@@ -94,7 +97,7 @@ describe('a snapshot', () => {
     expect(source.outcomes).toEqual([true]);
   });
 
-  test('is read from the source only as fast as the receiver takes it', async () => {
+  test('reads from the source only as fast as the receiver consumes it', async () => {
     const [a, b] = await startPair({ transport: { timing: PATIENT } });
     let release = (): void => {};
     const held = new Promise<void>((resolve) => (release = resolve));
@@ -113,7 +116,7 @@ describe('a snapshot', () => {
     expect(source.yielded).toBe(200_000_000);
   });
 
-  test('that the receiver cannot store has failed', async () => {
+  test('fails if the receiver cannot store it', async () => {
     const [a, b] = await startPair();
     b.handler.onSnapshot = () => Promise.reject(new Error('disk full'));
     const source = database(10_000_000);
@@ -136,7 +139,7 @@ describe('a snapshot', () => {
     ],
     ['is shorter than announced', (size) => ({ ...database(size / 2), sizeBytes: size })],
     ['is longer than announced', (size) => ({ ...database(size * 2), sizeBytes: size })],
-  ])('whose source %s has failed, and the receiver knows', async ([, create]) => {
+  ])('fails on both sides if its source %s', async ([, create]) => {
     const [a, b] = await startPair();
     const errors: unknown[] = [];
     b.handler.onSnapshot = async (_, chunks) => {
@@ -154,7 +157,7 @@ describe('a snapshot', () => {
     expect(b.handler.received).toEqual([]);
   });
 
-  test('is given up by the receiver when the sender stalls', async () => {
+  test('is aborted by the receiver if the sender stalls', async () => {
     const [a, b] = await startPair();
     const source = sourceOf(2, async function* () {
       yield Uint8Array.of(1);
@@ -170,7 +173,7 @@ describe('a snapshot', () => {
     expect(a.handler.snapshotReports).toEqual([{ id: b.id, ok: false }]);
   });
 
-  test('of which the receiver takes nothing is given up', async () => {
+  test('is aborted by the sender if the receiver stalls', async () => {
     const [a, b] = await startPair();
     b.handler.onSnapshot = () => new Promise(() => {});
     const source = database(100_000_000);
@@ -180,7 +183,7 @@ describe('a snapshot', () => {
     expect(source.yielded).toBeLessThan(30_000_000);
   });
 
-  test('that another one runs beside fails at once; the first one goes on', async () => {
+  test('fails immediately if another one to that peer is running, which continues', async () => {
     const [a, b] = await startPair({ transport: { timing: PATIENT } });
     const first = database(5_000_000);
     const second = database(10);
@@ -196,7 +199,7 @@ describe('a snapshot', () => {
     expect(third.outcomes).toEqual([true]);
   });
 
-  test('to nobody, to a dead member, to a removed peer has failed', async () => {
+  test('to an unknown, dead or removed peer fails', async () => {
     const [a, b] = await startPair();
     const unknown = database(10);
     a.transport.sendSnapshot(snapshotMessage(a.id, 0xdeadn), unknown);
@@ -212,7 +215,7 @@ describe('a snapshot', () => {
     ]);
   });
 
-  test('ends with its peer; the source is let go', async () => {
+  test('is aborted, and its source released, when the peer is removed', async () => {
     const [a, b] = await startPair();
     b.handler.onSnapshot = () => new Promise(() => {});
     const source = database(100_000_000);
@@ -224,7 +227,7 @@ describe('a snapshot', () => {
     expect(a.handler.snapshotReports).toEqual([]);
   });
 
-  test('from a removed member, or for another one, is refused', async () => {
+  test('from a removed member, or addressed to another member, is rejected', async () => {
     const a = await TestNode.start({ id: 0xan });
     const b = await TestNode.start({ id: 0xbn });
     const c = await TestNode.start({ id: 0xcn });
@@ -237,7 +240,7 @@ describe('a snapshot', () => {
     expect(b.handler.databases).toEqual([]);
   });
 
-  test('only so many are received at a time', async () => {
+  test("is rejected above the receiver's concurrency limit", async () => {
     const b = await TestNode.start({ id: 0xbn, transport: { limits: { snapshotsReceivedMax: 1 } } });
     const [a, c] = [await TestNode.start({ id: 0xan }), await TestNode.start({ id: 0xcn })];
     connect(a, b);

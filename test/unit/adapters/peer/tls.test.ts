@@ -27,7 +27,7 @@ async function expectMessagesBothWays(a: TestNode, b: TestNode): Promise<void> {
   await expectSoon(() => a.handler.received.length > 0 && b.handler.received.length > 0);
 }
 
-test('unix sockets', async () => {
+test('members exchange messages over Unix sockets', async () => {
   const [aUrl, bUrl] = [`unix://${join(dir, 'a.sock')}`, `unix://${join(dir, 'b.sock')}`];
   const a = await TestNode.start({ id: 0xan, transport: { listenUrls: [aUrl] } });
   const b = await TestNode.start({ id: 0xbn, transport: { listenUrls: [bUrl] } });
@@ -40,17 +40,17 @@ test('unix sockets', async () => {
 
 describe('mutual TLS', () => {
   const folder = new CertificateFolder();
-  let authority: Authority;
+  let ca: Authority;
   let good: Issued;
   beforeAll(async () => {
-    authority = await folder.authority('peers');
-    good = await authority.issue('good');
+    ca = await folder.authority('peers');
+    good = await ca.issue('good');
   });
   afterAll(() => folder.remove());
 
   const tlsWith = (own: Issued): PeerTls =>
     new TlsEndpoint({
-      settings: mutualTls(own, authority.caFile, { checksAddress: true }),
+      settings: mutualTls(own, ca.caFile, { checksAddress: true }),
       side: 'peer',
       logger: silentLogger,
       lookup: new NameLookup().lookup,
@@ -82,13 +82,13 @@ describe('mutual TLS', () => {
   });
 
   test('calls refuse a certificate for another host', async () => {
-    const [, url] = await start(0xan, tlsWith(await authority.issue('elsewhere', { hosts: ['10.0.0.1'] })));
+    const [, url] = await start(0xan, tlsWith(await ca.issue('elsewhere', { hosts: ['10.0.0.1'] })));
     const calls = new HttpPeerCalls({ clock: new NodeClock(), tls: tlsWith(good) });
     await expect(calls.members([url])).rejects.toThrow(/valid for 10.0.0.1, not 127.0.0.1/);
     calls.close();
   });
 
-  test('keeps out a member with a certificate of somebody else', async () => {
+  test('rejects a member with a certificate from another CA', async () => {
     const other = await (await folder.authority('others')).issue('other');
     const [a, aUrl] = await start(0xan, tlsWith(good));
     const [b, bUrl] = await start(0xbn, tlsWith(other));
@@ -102,7 +102,7 @@ describe('mutual TLS', () => {
     expect(a.transport.activeSince(b.id)).toBeUndefined();
   });
 
-  test('stops although somebody connects and says nothing', async () => {
+  test('stop() closes a connection that never starts its handshake', async () => {
     const [a] = await start(0xan, tlsWith(good));
     const idle = net.connect(a.port, '127.0.0.1');
     await once(idle, 'connect');

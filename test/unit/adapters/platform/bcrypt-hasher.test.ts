@@ -17,7 +17,7 @@ afterEach(async () => {
 });
 
 describe('bcrypt', () => {
-  test('makes hashes as etcd does, each with a salt of its own', async () => {
+  test("creates hashes in etcd's format, each with its own salt", async () => {
     const bcrypt = hasher();
     const [one, two] = await Promise.all([bcrypt.hash('secret'), bcrypt.hash('secret')]);
     expect(text(one)).toMatch(/^\$2a\$04\$[./A-Za-z0-9]{53}$/);
@@ -29,7 +29,7 @@ describe('bcrypt', () => {
     }
   });
 
-  test('knows hashes of Go’s bcrypt, and of others', async () => {
+  test("verifies hashes from Go's bcrypt, and the $2b$ variant", async () => {
     const bcrypt = hasher();
     const go = '$2a$10$XajjQvNhvvRt5GSeFk1xFeyqRrsxkhBkUiQeg0dt.wU1qD4aFDcga';
     expect(await bcrypt.matches('u', 'allmine', Buffer.from(go))).toBe(true);
@@ -39,29 +39,29 @@ describe('bcrypt', () => {
   });
 
   test.each(['', 'x', '$2a$04$', '$2a$99$......................', '$9z$04$'.padEnd(60, '.')])(
-    'nothing matches %j',
+    'no password matches the invalid hash %j',
     async (hash) => expect(await hasher().matches('u', '', Buffer.from(hash))).toBe(false),
   );
 
-  test('takes 72 bytes and no more', async () => {
+  test('rejects passwords longer than 72 bytes', async () => {
     await expect(hasher().hash('x'.repeat(73))).rejects.toThrow('bcrypt: password length exceeds 72 bytes');
     await expect(hasher().hash('é'.repeat(37))).rejects.toThrow('bcrypt: password length exceeds 72 bytes');
     await hasher().hash('é'.repeat(36));
   });
 });
 
-describe('a storm of logins', () => {
-  test('of one password costs one bcrypt, right or wrong', async () => {
+describe('a burst of logins', () => {
+  test('with one password costs one bcrypt computation, whether it is right or wrong', async () => {
     const bcrypt = hasher({ waitingBytesMax: 2 * WAITER_BYTES });
     const hash = bcryptNow('secret', COST);
     for (const password of ['secret', 'wrong']) {
-      const asked = Array.from({ length: 1000 }, () => bcrypt.matches('u', password, hash));
-      expect(new Set(await Promise.all(asked)).size).toBe(1);
+      const logins = Array.from({ length: 1000 }, () => bcrypt.matches('u', password, hash));
+      expect(new Set(await Promise.all(logins)).size).toBe(1);
       expect(await bcrypt.matches('u', password, hash)).toBe(password === 'secret');
     }
   });
 
-  test('of many passwords waits, and does not delay a login on another connection', async () => {
+  test('with many passwords is queued, and does not delay a login on another connection', async () => {
     const bcrypt = hasher();
     const hash = bcryptNow('secret', COST);
     let checked = 0;
@@ -95,22 +95,22 @@ describe('a storm of logins', () => {
     expect((await results).map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'rejected', 'fulfilled']);
   });
 
-  test('does not hold the loop', async () => {
+  test('does not block the event loop', async () => {
     const bcrypt = hasher();
     const slow = bcrypt.matches('u', 'x', bcryptNow('y', 11));
-    let turns = 0;
+    let ticks = 0;
     let isDone = false;
     const count = (): void => {
-      turns++;
+      ticks++;
       if (!isDone) setTimeout(count, 1);
     };
     count();
     await slow;
     isDone = true;
-    expect(turns).toBeGreaterThan(10);
+    expect(ticks).toBeGreaterThan(10);
   });
 
-  test('a change of the password counts at once', async () => {
+  test('a cached match is not used after a password change', async () => {
     const bcrypt = hasher();
     const before = bcryptNow('old', COST);
     expect(await bcrypt.matches('u', 'old', before)).toBe(true);
@@ -118,11 +118,11 @@ describe('a storm of logins', () => {
   });
 });
 
-test('nobody’s password is never right', async () => {
+test('the dummy check for an unknown user never yields a match', async () => {
   await expect(hasher().pretend('u', '')).resolves.toBeUndefined();
 });
 
-test('what waits when it stops is told so', async () => {
+test('pending and later calls are rejected after stop()', async () => {
   const bcrypt = hasher();
   const waiting = Promise.allSettled([bcrypt.hash('a'), bcrypt.hash('b')]);
   await bcrypt.stop();

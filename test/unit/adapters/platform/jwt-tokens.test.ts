@@ -33,11 +33,11 @@ function keysFor(method: JwtMethod): Partial<Pem> {
   return EC[method] ?? RSA;
 }
 
-class Wall {
+class WallClock {
   nowMs = 1_700_000_000_000;
 }
 
-function provider(method: JwtMethod, keys: Partial<Pem>, wall = new Wall()): JwtTokens {
+function provider(method: JwtMethod, keys: Partial<Pem>, wall = new WallClock()): JwtTokens {
   const options: JwtOptions = {
     method,
     privateKey: keys.privateKey,
@@ -48,21 +48,21 @@ function provider(method: JwtMethod, keys: Partial<Pem>, wall = new Wall()): Jwt
   return new JwtTokens(options);
 }
 
-describe.each(JWT_METHODS)('%s', (method) => {
-  test('a token tells the user and the revision, until it ends', async () => {
-    const wall = new Wall();
+describe.each(JWT_METHODS)('JWT with %s', (method) => {
+  test('a token yields the user and the auth revision until it expires', async () => {
+    const wall = new WallClock();
     const tokens = provider(method, keysFor(method), wall);
     const token = await tokens.issue(INFO.username, INFO.revision);
     expect(await tokens.identify(token)).toEqual(INFO);
-    // The second time from memory.
+    // The second call is served from the cache.
     expect(tokens.identify(token)).toEqual(INFO);
     wall.nowMs += TTL_MS;
     expect(await tokens.identify(token)).toBeUndefined();
     expect(await tokens.identify(token)).toBeUndefined();
   });
 
-  test('has etcd’s claims', async () => {
-    const wall = new Wall();
+  test("a token has etcd's header and claims", async () => {
+    const wall = new WallClock();
     const [head, claims] = (await provider(method, keysFor(method), wall).issue('u', 7))
       .split('.')
       .map((part) => Buffer.from(part, 'base64url').toString());
@@ -70,7 +70,7 @@ describe.each(JWT_METHODS)('%s', (method) => {
     expect(JSON.parse(claims ?? '')).toEqual({ username: 'u', revision: 7, exp: (wall.nowMs + TTL_MS) / 1000 });
   });
 
-  test('a token that was changed is none', async () => {
+  test('a modified token is rejected', async () => {
     const tokens = provider(method, keysFor(method));
     const [head, claims, signature] = (await tokens.issue('u', 7)).split('.');
     const forged = Buffer.from(JSON.stringify({ username: 'root', revision: 7, exp: 9e9 })).toString('base64url');
@@ -80,7 +80,7 @@ describe.each(JWT_METHODS)('%s', (method) => {
 });
 
 describe('a member with a public key only', () => {
-  test('knows tokens, and makes none', async () => {
+  test('verifies tokens, but cannot issue them', async () => {
     const verifyOnly = provider('RS256', { publicKey: RSA.publicKey });
     const token = await provider('RS256', RSA).issue('u', 7);
     expect(await verifyOnly.identify(token)).toEqual(INFO);
@@ -88,24 +88,24 @@ describe('a member with a public key only', () => {
   });
 });
 
-describe('what is no token', () => {
-  test.each(['', 'x', 'a.b', 'a.b.c', '.'.repeat(5000)])('%j', async (text) => {
+describe('invalid tokens', () => {
+  test.each(['', 'x', 'a.b', 'a.b.c', '.'.repeat(5000)])('rejects %j', async (text) => {
     expect(await provider('RS256', RSA).identify(text)).toBeUndefined();
   });
 
-  test('one without a signature, or signed in another way', async () => {
+  test('rejects an unsigned token, and one signed with another algorithm', async () => {
     const tokens = provider('RS256', RSA);
     const part = (value: object): string => Buffer.from(JSON.stringify(value)).toString('base64url');
     const claims = { ...INFO, exp: 9e9 };
     expect(await tokens.identify(`${part({ alg: 'none' })}.${part(claims)}.`)).toBeUndefined();
-    // The public key taken for the secret of an HMAC.
+    // The public key, used as an HMAC secret.
     const confused = new SignJWT(claims).setProtectedHeader({ alg: 'HS256' }).sign(RSA.publicKey);
     expect(await tokens.identify(await confused)).toBeUndefined();
     expect(await tokens.identify(await provider('PS256', RSA).issue('u', 7))).toBeUndefined();
   });
 
   test.each([{ revision: 7 }, { username: 'u' }, { username: 1, revision: 7 }, { username: 'u', revision: '7' }])(
-    'claims %j',
+    'rejects the claims %j',
     async (claims) => {
       const token = await new SignJWT({ ...claims, exp: 9e9 }).setProtectedHeader({ alg: 'HS256' }).sign(SECRET);
       expect(await provider('HS256', { privateKey: SECRET }).identify(token)).toBeUndefined();
@@ -113,7 +113,7 @@ describe('what is no token', () => {
   );
 });
 
-describe('keys that cannot be', () => {
+describe('invalid keys', () => {
   test.each<[JwtMethod, Partial<Pem>, string]>([
     ['RS256', {}, 'pub-key and priv-key are missing'],
     ['HS256', {}, 'priv-key is missing'],
@@ -131,5 +131,5 @@ describe('keys that cannot be', () => {
       'pub-key and priv-key do not belong together',
     ],
     ['RS256', pem(generateKeyPairSync('rsa', { modulusLength: 1024 })), 'RSA keys must have 2048 bits or more'],
-  ])('%s', (method, keys, problem) => expect(() => provider(method, keys)).toThrow(problem));
+  ])('are rejected for %s', (method, keys, problem) => expect(() => provider(method, keys)).toThrow(problem));
 });

@@ -23,7 +23,7 @@ test('a container with a cgroup namespace reads the root of the mount', () => {
   expect(memoryOf('0::/\n', V2_MOUNT, { '/cg/memory.max': '7000\n' }).limitBytes).toBe(7000);
 });
 
-test('the soft limit of cgroup v1 is no limit, and v1 wins over a unified hierarchy beside it', () => {
+test('the cgroup v1 soft limit is ignored, and v1 takes precedence over a unified hierarchy beside it', () => {
   const files = {
     '/cg/memory/a/memory.soft_limit_in_bytes': '1000\n',
     '/cg/memory/a/memory.limit_in_bytes': V1_UNLIMITED,

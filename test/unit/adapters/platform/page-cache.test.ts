@@ -18,7 +18,7 @@ function setUp(fileBytes: number, availableBytes: number) {
   return { state, isColdAfter };
 }
 
-it('is cold for 10 s after disk reads, if the file exceeds the available memory', () => {
+it('the database counts as cold for 10 s after disk reads, if the file exceeds the available memory', () => {
   const { isColdAfter } = setUp(2000 * MB, 500 * MB);
   expect(isColdAfter(1, 0)).toBe(false);
   expect(isColdAfter(1, 100 * 1024)).toBe(false);

@@ -10,7 +10,7 @@ function terminal(isTTY: boolean): { stream: NodeJS.WriteStream; written: () => 
   return { stream: stream as unknown as NodeJS.WriteStream, written: () => text };
 }
 
-test('a bar on a terminal, once the work has taken a moment', async () => {
+test('shows a progress bar on a terminal after a short delay', async () => {
   const { stream, written } = terminal(true);
   const progress = await startProgress('Restoring', stream);
   progress.update(0.1);
@@ -25,7 +25,7 @@ test('a bar on a terminal, once the work has taken a moment', async () => {
   expect(written()).toMatch(/\d+%/);
 });
 
-test('nothing where nobody looks', async () => {
+test('prints nothing if the output is not a terminal', async () => {
   const { stream, written } = terminal(false);
   const progress = await startProgress('Restoring', stream);
   await sleep(600);

@@ -35,7 +35,7 @@ describe('DeadlineWheel', () => {
     expect(clock.timers).toBe(0);
   });
 
-  it('expires a deadline that has passed already soon, not after a revolution of the wheel', () => {
+  it('promptly expires a deadline that is already past, not after a full revolution', () => {
     const clock = new FakeClock();
     const wheel = new DeadlineWheel(clock);
     let expired = 0;
@@ -61,7 +61,7 @@ describe('DeadlineWheel', () => {
     expect(expired).toHaveLength(1);
   });
 
-  it('expires everything that is due after the loop was held up for longer than the ring', () => {
+  it('expires all due deadlines after the event loop was blocked for more than one revolution', () => {
     const clock = new FakeClock();
     const wheel = new DeadlineWheel(clock);
     let expired = 0;

@@ -1,6 +1,6 @@
 import type { Clock } from '#core/ports/clock.ts';
 
-/** Time that stands still until told; timers run in order of their time. */
+/** A clock that advances only on request. Timers run in order of their time. */
 export class FakeClock implements Clock {
   #nowMs = 1000;
   #timers: { atMs: number; run: () => void }[] = [];
@@ -41,7 +41,7 @@ export class FakeClock implements Clock {
     this.#nowMs = endMs;
   }
 
-  /** Time passes, but the loop was held up: timers run late, all at the end. */
+  /** Time passes while the event loop is blocked: all timers run late, at the end. */
   stall(ms: number): void {
     this.#nowMs += ms;
     this.advance(0);

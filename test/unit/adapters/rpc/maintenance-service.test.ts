@@ -7,7 +7,7 @@ import type { MaintenanceApi } from '#server/api/maintenance-api.ts';
 import type { DatabaseSnapshot } from '#server/state/snapshot-source.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-test('four clients get a snapshot at a time, and the next one when one of them has gone', async () => {
+test('serves four snapshots at a time, and another once one of them has ended', async () => {
   const opened: PromiseWithResolvers<DatabaseSnapshot>[] = [];
   const open = (): Promise<DatabaseSnapshot> => {
     const snapshot = Promise.withResolvers<DatabaseSnapshot>();
@@ -21,10 +21,10 @@ test('four clients get a snapshot at a time, and the next one when one of them h
   });
   const method = registry.find(MaintenanceService.methods.Snapshot.path);
   if (method?.kind !== 'server_stream') throw new Error('Snapshot is not served');
-  const ask = async (): Promise<void> => method.handler({ ctx: {} } as StreamCall, new Uint8Array(0));
+  const requestSnapshot = async (): Promise<void> => method.handler({ ctx: {} } as StreamCall, new Uint8Array(0));
 
-  const [first] = [ask(), ask(), ask(), ask()];
-  void ask();
+  const [first] = [requestSnapshot(), requestSnapshot(), requestSnapshot(), requestSnapshot()];
+  void requestSnapshot();
   await new Promise(setImmediate);
   expect(opened).toHaveLength(4);
   opened[0]?.reject(new Error('gone'));

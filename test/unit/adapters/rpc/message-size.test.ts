@@ -14,7 +14,7 @@ import { checkFields, checkTxnSize } from '#adapters/rpc/message-size.ts';
 const OPS_MAX = 128;
 const TOO_MANY = 'etcdserver: too many operations in txn request';
 
-/** Lists of up to five, mostly of few; three levels of them stay below what all together may be. */
+/** Lists of up to five operations, mostly fewer. Three levels of them stay below the total limit. */
 function randomTxn(random: SeededRandom, depth: number): TxnRequestInit {
   const count = (): number => random.below(random.below(4) === 0 ? 6 : 3);
   const ops = (): RequestOpInit[] =>
@@ -39,14 +39,14 @@ const put = (i: number): RequestOpInit => ({ requestPut: { key: Buffer.from(`key
 const puts = (count: number): RequestOpInit[] => Array.from({ length: count }, (_, i) => put(i));
 const check = (txn: TxnRequestInit): void => checkTxnSize(encodeTxnRequest(txn), OPS_MAX);
 
-describe('the size of a txn, before it is decoded', () => {
-  it('lets through as many operations as there may be, in each list', () => {
+describe('the size check of a txn before decoding', () => {
+  it('accepts the maximum number of operations in each list', () => {
     expect(() => check({ success: puts(128), failure: puts(128) })).not.toThrow();
     const nested = { requestTxn: { success: puts(60), failure: puts(60) } };
     expect(() => check({ success: [...puts(30), nested] })).not.toThrow();
   });
 
-  it('refuses one more, in a list or in one that is nested', () => {
+  it('rejects one operation more, in a top-level or a nested list', () => {
     expect(() => check({ success: puts(129) })).toThrow(TOO_MANY);
     expect(() => check({ failure: puts(129) })).toThrow(TOO_MANY);
     expect(() => check({ compare: Array.from({ length: 129 }, () => ({ key: Buffer.from('k') })) })).toThrow(TOO_MANY);
@@ -61,13 +61,13 @@ describe('the size of a txn, before it is decoded', () => {
     ).not.toThrow();
   });
 
-  it('refuses lists that are short, and many', () => {
+  it('rejects too many operations in total, even if each list is within the limit', () => {
     const inner = { requestTxn: { success: puts(100), failure: puts(100) } };
     const many = Array.from({ length: 100 }, () => inner);
     expect(() => check({ success: many, failure: many })).toThrow(TOO_MANY);
   });
 
-  it('refuses a million of nothing at once', () => {
+  it('quickly rejects a million empty operations', () => {
     const bytes = Buffer.alloc(2_000_000);
     for (let i = 0; i < bytes.length; i += 2) bytes[i] = 0x12;
     const startMs = performance.now();
@@ -75,14 +75,14 @@ describe('the size of a txn, before it is decoded', () => {
     expect(performance.now() - startMs).toBeLessThan(500);
   });
 
-  it('refuses an operation with more fields than any has', () => {
+  it('rejects an operation with an excessive number of fields', () => {
     const op = Buffer.alloc(200_000);
     for (let i = 0; i < op.length; i += 2) op[i] = 0x22;
     const txn = Buffer.concat([Buffer.from([0x12, 0xc0, 0x9a, 0x0c]), op]);
     expect(() => checkTxnSize(txn, OPS_MAX)).toThrow(TOO_MANY);
   });
 
-  it('agrees with a count of what is decoded', () => {
+  it('agrees with counting the operations after decoding', () => {
     const random = new SeededRandom(20_261);
     const outcomes = { passed: 0, refused: 0 };
     for (let round = 0; round < 2000; round++) {
@@ -100,7 +100,7 @@ describe('the size of a txn, before it is decoded', () => {
     expect(Math.min(outcomes.passed, outcomes.refused)).toBeGreaterThan(100);
   });
 
-  it('is looked at without another error than those two, whatever the bytes', () => {
+  it('throws only "too many operations" or a wire error for random bytes', () => {
     const random = new SeededRandom(20_262);
     const tags = [0x0a, 0x12, 0x1a, 0x22, 0x08];
     const outcomes = { refused: 0, malformed: 0 };
@@ -119,20 +119,20 @@ describe('the size of a txn, before it is decoded', () => {
     expect(Math.min(outcomes.refused, outcomes.malformed)).toBeGreaterThan(5);
   });
 
-  it('says of what is malformed that it is', () => {
+  it('reports malformed input as malformed', () => {
     const bytes = Buffer.alloc(1000, 0xff);
     expect(() => checkTxnSize(bytes, OPS_MAX)).toThrow(/truncated|varint/);
   });
 });
 
-describe('the number of fields of a request', () => {
-  it('does not matter for large values', () => {
+describe('the limit on the number of fields in a request', () => {
+  it('does not affect large values', () => {
     expect(() =>
       checkFields(encodePutRequest({ key: Buffer.from('k'), value: Buffer.alloc(1_500_000) })),
     ).not.toThrow();
   });
 
-  it('is limited', () => {
+  it('rejects more than 20,000 fields', () => {
     const bytes = Buffer.alloc(2_000_000);
     for (let i = 0; i < bytes.length; i += 2) bytes[i] = 0x0a;
     expect(() => checkFields(bytes)).toThrow('more than 20000 fields');

@@ -10,7 +10,7 @@ import { requestContent } from '#adapters/rpc/request-content.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
-test('tells everything but values', () => {
+test('formats all fields of a KV request for the log, but only the size of values', () => {
   const put = encodePutRequest({ key: bytes('fo"ö'), value: bytes('secret'), lease: 5n, prevKv: true });
   expect(requestContent('/etcdserverpb.KV/Put', put)).toBe('key:"fo\\"\\303\\266" value_size:6 lease:5 prev_kv:true');
   const range = encodeRangeRequest({ key: bytes('a'), rangeEnd: Buffer.of(0), limit: 3, sortOrder: 2, sortTarget: 3 });
@@ -28,13 +28,13 @@ test('tells everything but values', () => {
   );
 });
 
-test('is short, whatever came', () => {
+test('truncates long keys and large txns', () => {
   const put = encodePutRequest({ key: Buffer.alloc(1_000_000, 'k') });
   expect(requestContent('/etcdserverpb.KV/Put', put)).toMatch(/^key:"k{128}"\.\.\. value_size:0$/);
   const success = Array.from({ length: 2000 }, () => ({ requestRange: { key: bytes('key') } }));
   expect(requestContent('/etcdserverpb.KV/Txn', encodeTxnRequest({ success }))).toHaveLength(8 * 1024 + 3);
 });
 
-test('tells nothing of other services, whose requests may hold secrets', () => {
+test('formats nothing for other services, whose requests may hold secrets', () => {
   expect(requestContent('/etcdserverpb.Lease/LeaseGrant', encodeLeaseGrantRequest({ TTL: 5 }))).toBe('');
 });

@@ -6,12 +6,12 @@ import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { UnaryClient, type UnaryRequest } from '#adapters/rpc/unary-client.ts';
 import { CertificateFolder } from '../../../support/certificates.ts';
 
-type Answer = (stream: ServerHttp2Stream, request: Buffer) => void;
+type Responder = (stream: ServerHttp2Stream, request: Buffer) => void;
 
 const CALL: UnaryRequest = { path: '/test.Test/Echo', request: Uint8Array.of(1, 2, 3), timeoutMs: 5000 };
 const OK = { ':status': 200, 'content-type': 'application/grpc' };
 
-let answer: Answer;
+let respond: Responder;
 let connections = 0;
 let server: Http2Server | undefined;
 let client = new UnaryClient({ clock: new NodeClock() });
@@ -31,7 +31,7 @@ async function serve(secure?: { readonly cert: string; readonly key: string }): 
     const chunks: Buffer[] = [];
     stream.on('error', () => {});
     stream.on('data', (chunk: Buffer) => chunks.push(chunk));
-    stream.on('end', () => answer(stream, Buffer.concat(chunks)));
+    stream.on('end', () => respond(stream, Buffer.concat(chunks)));
   });
   await new Promise<void>((resolve) => created.listen(0, '127.0.0.1', resolve));
   const { port } = created.address() as AddressInfo;
@@ -46,23 +46,23 @@ async function stop(): Promise<void> {
   server = undefined;
 }
 
-const echo: Answer = (stream, request) => {
+const echo: Responder = (stream, request) => {
   stream.respond(OK, { waitForTrailers: true });
   stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
   stream.end(request);
 };
 
 const refuse =
-  (status: string, message: string): Answer =>
+  (status: string, message: string): Responder =>
   (stream) =>
     stream.respond({ ...OK, 'grpc-status': status, 'grpc-message': message }, { endStream: true });
 
 describe('unary calls', () => {
-  test('are answered, several on one connection', async () => {
-    answer = echo;
+  test('get their responses, and share one connection', async () => {
+    respond = echo;
     const url = await serve();
-    const answers = await Promise.all([client.call(url, CALL), client.call(`${url}/`, CALL)]);
-    expect(answers.map((bytes) => [...bytes])).toEqual([
+    const responses = await Promise.all([client.call(url, CALL), client.call(`${url}/`, CALL)]);
+    expect(responses.map((bytes) => [...bytes])).toEqual([
       [1, 2, 3],
       [1, 2, 3],
     ]);
@@ -72,25 +72,29 @@ describe('unary calls', () => {
 
   test('carry metadata', async () => {
     let token: unknown;
-    answer = (stream, request) => echo(stream, request);
+    respond = (stream, request) => echo(stream, request);
     const url = await serve();
     server?.on('stream', (_stream, headers) => (token = headers['token']));
     await client.call(url, { ...CALL, metadata: { token: 'abc.1' } });
     expect(token).toBe('abc.1');
   });
 
-  test('reject with the error that is answered', async () => {
-    answer = refuse('3', 'etcdserver: user name is empty%21');
+  test("reject with the server's gRPC error", async () => {
+    respond = refuse('3', 'etcdserver: user name is empty%21');
     const call = client.call(await serve(), CALL);
     await expect(call).rejects.toBeInstanceOf(EtcdError);
     await expect(call).rejects.toMatchObject({ code: 3, message: 'etcdserver: user name is empty!' });
   });
 
-  test.each<[string, Answer, RegExp]>([
-    ['another status', (stream) => stream.respond({ ':status': 502 }, { endStream: true }), /status 502/],
-    ['an end without status', (stream) => stream.close(), /no answer/],
+  test.each<[string, Responder, RegExp]>([
     [
-      'a message that is cut short',
+      'an HTTP status other than 200',
+      (stream) => stream.respond({ ':status': 502 }, { endStream: true }),
+      /status 502/,
+    ],
+    ['a stream that ends without a gRPC status', (stream) => stream.close(), /no answer/],
+    [
+      'a truncated message',
       (stream) => {
         stream.respond(OK, { waitForTrailers: true });
         stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
@@ -99,25 +103,25 @@ describe('unary calls', () => {
       /response is truncated/,
     ],
     [
-      'a message without end',
+      'an oversized message',
       (stream) => {
         stream.respond(OK);
         stream.write(Buffer.alloc(2 << 20));
       },
       /response exceeds 1048576 bytes/,
     ],
-  ])('reject at %s', async (_what, how, expected) => {
-    answer = how;
+  ])('reject on %s', async (_what, how, expected) => {
+    respond = how;
     await expect(client.call(await serve(), CALL)).rejects.toThrow(expected);
   });
 
-  test('reject when no answer comes', async () => {
-    answer = () => {};
+  test('time out if no response arrives', async () => {
+    respond = () => {};
     await expect(client.call(await serve(), { ...CALL, timeoutMs: 100 })).rejects.toThrow('no answer after 100 ms');
   });
 
-  test('reject where nobody listens, and work again once somebody does', async () => {
-    answer = echo;
+  test('reject while the server is down, and succeed once it is back', async () => {
+    respond = echo;
     const url = await serve();
     await client.call(url, CALL);
     const { port } = new URL(url);
@@ -138,14 +142,14 @@ describe('with TLS', () => {
   let ca = '';
 
   beforeAll(async () => {
-    const authority = await folder.authority('ours');
-    own = await authority.issue('server', { hosts: ['127.0.0.1'] });
-    ca = authority.cert;
+    const issuer = await folder.authority('ours');
+    own = await issuer.issue('server', { hosts: ['127.0.0.1'] });
+    ca = issuer.cert;
   });
   afterAll(() => folder.remove());
 
-  test('servers with a certificate of a known authority are asked, others are not', async () => {
-    answer = echo;
+  test('accepts only servers with a certificate from a trusted CA', async () => {
+    respond = echo;
     const url = await serve(own);
     await expect(client.call(url, CALL)).rejects.toThrow(/certificate|issuer/);
     client.close();

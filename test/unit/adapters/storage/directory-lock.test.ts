@@ -22,7 +22,7 @@ const HOLDER = `
   console.log('locked');
   setInterval(() => {}, 1000);
 `;
-/** As the first release does it. */
+/** Takes the lock as the first release did. */
 const FIRST_RELEASE = `
   const { DatabaseSync } = await import('node:sqlite');
   globalThis.database = new DatabaseSync(process.argv[2] + '/lock');
@@ -73,7 +73,7 @@ test('the same process cannot hold a directory twice, and can again after a rele
   lockDirectory(dir).release();
 });
 
-test('nothing appears or vanishes beside the lock file, which stays empty', () => {
+test('locking creates only the lock file, which stays empty', () => {
   const lock = lockDirectory(dir);
   expect(readdirSync(dir)).toEqual([LOCK_FILE]);
   expect(statSync(join(dir, LOCK_FILE)).size).toBe(0);
@@ -82,9 +82,9 @@ test('nothing appears or vanishes beside the lock file, which stays empty', () =
 });
 
 const flock = spawnSync('flock', ['--version']).status === 0 && process.platform === 'linux';
-if (!flock) console.warn('skipped: there is no flock(1) to play an etcd with');
+if (!flock) console.warn('skipped: flock(1) is needed to simulate an etcd process');
 
-test.runIf(flock)('a directory whose database an etcd holds is refused, until that ends', async () => {
+test.runIf(flock)('a directory whose database is locked by etcd is refused until that process exits', async () => {
   const snap = join(dir, 'snap');
   mkdirSync(snap, { recursive: true });
   writeFileSync(join(snap, 'db'), '');
@@ -106,7 +106,7 @@ test.runIf(flock)('a directory whose database an etcd holds is refused, until th
   lockDirectory(dir).release();
 });
 
-test('directories do not disturb each other', () => {
+test('locks on different directories are independent', () => {
   const other = join(dir, 'other');
   mkdirSync(other);
   const [one, two] = [lockDirectory(dir), lockDirectory(other)];
@@ -119,7 +119,7 @@ test('a directory that cannot hold a lock file is named in the error', () => {
   expect(() => lockDirectory(join(dir, 'none'))).toThrow(`cannot lock data directory ${join(dir, 'none')}`);
 });
 
-test('a running server of the first release is seen, and it sees one of this release', async () => {
+test('the locks of the first release and of this release exclude each other', async () => {
   const holder = await startHolder(FIRST_RELEASE);
   expect(() => lockDirectory(dir)).toThrow(DirectoryInUseError);
   const exited = once(holder, 'exit');
@@ -132,7 +132,7 @@ test('a running server of the first release is seen, and it sees one of this rel
   lock.release();
 });
 
-test('a file system without locks: one line says what to do', () => {
+test('a file system without locks gets a one-line error with advice', () => {
   const files = new MemoryFileSystem();
   files.faults.lock = 'ENOLCK';
   expect(() => lockDirectory('/', files)).toThrow(
@@ -143,7 +143,7 @@ test('a file system without locks: one line says what to do', () => {
 test.each([
   ['in memory', () => ({ files: new MemoryFileSystem(), at: '/' })],
   ['on disk', () => ({ files: new NodeFileSystem(), at: dir })],
-])('the lock moves on with the log, %s', async (_name, make) => {
+])('the lock always covers the newest WAL segment, %s', async (_name, make) => {
   const { files, at } = make();
   const lock = lockDirectory(at, files);
   const walDir = `${at}/wal`;
@@ -181,7 +181,7 @@ test.each([
   await new Promise<void>((resolve) => wal.close(() => resolve()));
   lock.release();
   expect(canLock(newest().at(-1) ?? '')).toBe(true);
-  // Somebody who has only the log's newest file, as an etcd does.
+  // Another process that locks only the newest WAL segment, as etcd does.
   const etcds = files.open(`${walDir}/${newest().at(-1)}`, 'write');
   expect(etcds.tryLock()).toBe(true);
   expect(() => lockDirectory(at, files)).toThrow(DirectoryInUseError);

@@ -3,25 +3,25 @@ import { SeededRandom } from '#core/base/random.ts';
 import { StreamWriter } from '#adapters/storage/stream-writer.ts';
 import { MemoryFileSystem } from '../../../support/memory-file-system.ts';
 
-test('what comes in chunks of any size is in the file, complete and in order', async () => {
+test('chunks of any size are written completely and in order', async () => {
   const files = new MemoryFileSystem();
   const file = files.open('/file', 'create');
   const writer = new StreamWriter(file);
   const random = new SeededRandom(1);
-  const pieces: Uint8Array[] = [];
+  const chunks: Uint8Array[] = [];
   for (let at = 0; at < 60; at++) {
     const bytes = at % 20 === 0 ? 1_200_000 : random.below(60_000);
-    const piece = new Uint8Array(bytes).fill(at);
-    pieces.push(piece.slice());
-    await writer.write(piece);
-    // The memory is free for other things.
-    piece.fill(255);
+    const chunk = new Uint8Array(bytes).fill(at);
+    chunks.push(chunk.slice());
+    await writer.write(chunk);
+    // The caller may reuse the memory.
+    chunk.fill(255);
   }
   await writer.end();
-  expect(Buffer.compare(files.bytesOf('/file'), Buffer.concat(pieces))).toBe(0);
+  expect(Buffer.compare(files.bytesOf('/file'), Buffer.concat(chunks))).toBe(0);
 });
 
-test('an error of the disk is told by the end', async () => {
+test('a disk error is reported by write() or end()', async () => {
   const files = new MemoryFileSystem();
   const writer = new StreamWriter(files.open('/file', 'create'));
   files.faults.write = { code: 'ENOSPC', afterBytes: 600_000 };

@@ -33,7 +33,7 @@ test.each([
   { health: 'stalled', elections: [1], sentAtOnce: 0 },
   { health: 'healthy', elections: [2, 1], sentAtOnce: 0 },
 ] as const)(
-  'a former leader forwards a proposal before its new term is durable only if its disk has stalled and it knew an earlier leader: %o',
+  'a former leader forwards a proposal before its new term is durable only if its disk has stalled and its durable log has an entry after term 1: %o',
   ({ health, elections, sentAtOnce }) => {
     const cluster = new SmallCluster(3);
     for (const id of elections) cluster.elect(id);

@@ -9,7 +9,11 @@ import { diskWithLog, entry, logTerms, message, sent, SmallCluster } from './sup
 const { MsgApp, MsgAppResp, MsgHeartbeat, MsgPreVote, MsgSnap, MsgVote, MsgVoteResp } = MessageType;
 const LEAST = { below: (): number => 0, fraction: (): number => 0 };
 
-function emptied(options: Omit<RejoiningOptions, 'isCertain'>, conf = confState([]), isCertain = true): Member {
+function memberWithoutLog(
+  options: Omit<RejoiningOptions, 'isCertain'>,
+  conf = confState([]),
+  isCertain = true,
+): Member {
   return new Member(3n, emptyDisk(conf), { random: LEAST, rejoining: { isCertain, ...options } });
 }
 
@@ -17,7 +21,7 @@ const VOTER = { isLearner: false, otherOfTwo: undefined };
 
 describe('a voter that lost its log', () => {
   test('rejects all vote requests, and persists a vote for itself in that term', () => {
-    const member = emptied(VOTER);
+    const member = memberWithoutLog(VOTER);
     member.raft.step(message(MsgPreVote, { from: 1n, term: 5, index: 9, logTerm: 4 }));
     member.raft.step(message(MsgVote, { from: 1n, term: 5, index: 9, logTerm: 4 }));
     member.settle();
@@ -27,7 +31,7 @@ describe('a voter that lost its log', () => {
   });
 
   test('forces the current leader, which may rely on the lost entries, to step down, and then waits', () => {
-    const member = emptied(VOTER);
+    const member = memberWithoutLog(VOTER);
     for (const type of [MsgHeartbeat, MsgApp]) {
       member.raft.step(message(type, { from: 1n, term: 5, index: 9, logTerm: 5, commit: 9 }));
       member.settle();
@@ -42,7 +46,7 @@ describe('a voter that lost its log', () => {
   });
 
   test('deposes a leader that assumes the lost entries, even after a stale vote request for that term', () => {
-    const member = emptied(VOTER);
+    const member = memberWithoutLog(VOTER);
     member.raft.step(message(MsgVote, { from: 1n, term: 5, index: 9, logTerm: 4 }));
     member.raft.step(message(MsgHeartbeat, { from: 1n, term: 5, commit: 0 }));
     expect(member.raft.leader).toBe(1n);
@@ -54,7 +58,7 @@ describe('a voter that lost its log', () => {
   });
 
   test('follows a leader that was elected without it, and votes once it has an entry of that term', () => {
-    const member = emptied(VOTER);
+    const member = memberWithoutLog(VOTER);
     member.raft.step(message(MsgVote, { from: 1n, term: 6, index: 2, logTerm: 5 }));
     const [first, second, own] = [entry(1, 1), entry(2, 5), entry(3, 6)];
     member.raft.step(message(MsgApp, { from: 1n, term: 6, entries: [first, second] }));
@@ -72,7 +76,7 @@ describe('a voter that lost its log', () => {
 });
 
 test("stops rejoining once a snapshot with an entry of the leader's term is durable", () => {
-  const member = emptied(VOTER);
+  const member = memberWithoutLog(VOTER);
   member.raft.step(message(MsgVote, { from: 1n, term: 6, index: 2, logTerm: 5 }));
   const metadata = { index: 9, term: 6, confState: confState([1n, 2n, 3n]) };
   member.raft.step(message(MsgSnap, { from: 1n, term: 6, snapshot: { data: new Uint8Array(0), metadata } }));
@@ -82,14 +86,14 @@ test("stops rejoining once a snapshot with an entry of the leader's term is dura
 });
 
 test('in a cluster of two voters, does not vote for a removed third member', () => {
-  const member = emptied({ isLearner: false, otherOfTwo: 1n });
+  const member = memberWithoutLog({ isLearner: false, otherOfTwo: 1n });
   for (const term of [6, 8, 10]) member.raft.step(message(MsgVote, { from: 2n, term, index: 2, logTerm: 5 }));
   member.settle();
   expect(sent(member, MsgVoteResp).map(({ reject }) => reject)).toEqual([true, true, true]);
 });
 
 test('in a cluster of two voters, votes for the other one, but only in a term in which it cannot have voted before', () => {
-  const member = emptied({ isLearner: false, otherOfTwo: 1n });
+  const member = memberWithoutLog({ isLearner: false, otherOfTwo: 1n });
   const requestVote = (term: number): Message[] => {
     member.raft.step(message(MsgVote, { from: 1n, term, index: 2, logTerm: 5 }));
     member.settle();
@@ -112,14 +116,14 @@ test('does not vote for the other of two voters if a third member may have been 
   disk.hardState = { term: 2, vote: 0n, commit: 0 };
   disk.entries = [{ ...promotion, index: 1, term: 2 }];
   const cluster = new SmallCluster(3, {}, (id) => (id === 1n ? disk : diskWithLog([2, 2], { term: 2, commit: 1 })));
-  cluster.members[2] = emptied({ isLearner: false, otherOfTwo: 1n }, two);
+  cluster.members[2] = memberWithoutLog({ isLearner: false, otherOfTwo: 1n }, two);
   cluster.cutOff.add(2n);
   cluster.elect(1);
   expect(cluster.member(1).raft.role).toBe('follower');
 });
 
 test('a learner that lost its log deposes the current leader, and follows the next one', () => {
-  const member = emptied({ isLearner: true, otherOfTwo: undefined });
+  const member = memberWithoutLog({ isLearner: true, otherOfTwo: undefined });
   member.raft.step(message(MsgHeartbeat, { from: 1n, term: 5, commit: 9 }));
   member.raft.step(message(MsgApp, { from: 2n, term: 6, entries: [entry(1, 6)] }));
   member.settle();
@@ -129,7 +133,7 @@ test('a learner that lost its log deposes the current leader, and follows the ne
 test('cannot help to elect a leader that lacks an entry which it had acknowledged', () => {
   // Member 1 was down when members 2 and 3 committed entry 2.
   const cluster = new SmallCluster(3, {}, (id) => diskWithLog(id === 1n ? [1] : [1, 2], { term: 2 }));
-  cluster.members[2] = emptied(VOTER, confState([1n, 2n, 3n]));
+  cluster.members[2] = memberWithoutLog(VOTER, confState([1n, 2n, 3n]));
   cluster.cutOff.add(2n);
   cluster.elect(1);
   expect(cluster.member(1).raft.role).toBe('candidate');
@@ -142,7 +146,7 @@ test('cannot help to elect a leader that lacks an entry which it had acknowledge
 
 describe('a joining member that may have run before', () => {
   test('votes, and follows a leader that assumes no earlier log on it', () => {
-    const member = emptied(VOTER, confState([1n, 2n, 3n]), false);
+    const member = memberWithoutLog(VOTER, confState([1n, 2n, 3n]), false);
     member.raft.step(message(MsgVote, { from: 1n, term: 5, index: 9, logTerm: 4 }));
     member.settle();
     expect(sent(member, MsgVoteResp)).toMatchObject([{ reject: false, term: 5 }]);
@@ -155,7 +159,7 @@ describe('a joining member that may have run before', () => {
 
   test('can become leader, which ends its rejoining state', () => {
     const cluster = new SmallCluster(3);
-    cluster.members[2] = emptied(VOTER, confState([1n, 2n, 3n]), false);
+    cluster.members[2] = memberWithoutLog(VOTER, confState([1n, 2n, 3n]), false);
     cluster.elect(3);
     expect([cluster.member(3).raft.role, cluster.member(3).raft.isRejoining]).toEqual(['leader', false]);
   });
@@ -163,7 +167,7 @@ describe('a joining member that may have run before', () => {
   test('stops voting once a leader assumes entries that it does not have', () => {
     const noted: number[] = [];
     const onCertain = (): void => void noted.push(sent(member, MsgAppResp).filter(({ term }) => term === 6).length);
-    const member: Member = emptied({ ...VOTER, onCertain }, confState([]), false);
+    const member: Member = memberWithoutLog({ ...VOTER, onCertain }, confState([]), false);
     member.raft.step(message(MsgApp, { from: 1n, term: 5, index: 9, logTerm: 5 }));
     member.raft.step(message(MsgHeartbeat, { from: 1n, term: 5, commit: 9 }));
     member.settle();

@@ -4,7 +4,7 @@ import type { WatchResponse } from '#core/gen/rpc.ts';
 import { bytes, text, World } from './world.ts';
 
 /** The fields that differ from their defaults, with the header's revision as `@`. */
-function brief(response: WatchResponse): Record<string, unknown> {
+function summarize(response: WatchResponse): Record<string, unknown> {
   const { header, events, ...fields } = response;
   const set = Object.entries(fields).filter(([, value]) => value !== false && value !== 0 && value !== '');
   return {
@@ -37,7 +37,7 @@ describe('WatchStream, creating', () => {
       raftTerm: 3,
       leaderId: 7n,
     });
-    expect(brief(created!)).toEqual({ watchId: 0n, created: true, '@': 2 });
+    expect(summarize(created!)).toEqual({ watchId: 0n, created: true, '@': 2 });
   });
 
   it('sends created before any event, also from history', () => {
@@ -47,7 +47,7 @@ describe('WatchStream, creating', () => {
     stream.create({ k: 'a', startRevision: 1 });
     world.put('a');
     world.settle();
-    expect(stream.sink.take().map(brief)).toEqual([
+    expect(stream.sink.take().map(summarize)).toEqual([
       { watchId: 0n, created: true, '@': 2 },
       { watchId: 0n, '@': 3, events: 2 },
     ]);
@@ -59,15 +59,15 @@ describe('WatchStream, creating', () => {
     const stream = world.open();
     stream.create({ k: 'a', watchId: 7n });
     const empty = 'mvcc: watcher range is empty';
-    expect(stream.create({ k: 'b', end: 'a' }).map(brief)).toEqual([{ ...REFUSED, '@': 2, cancelReason: empty }]);
-    expect(stream.create({ k: 'b', end: 'b' }).map(brief)).toEqual([{ ...REFUSED, '@': 2, cancelReason: empty }]);
+    expect(stream.create({ k: 'b', end: 'a' }).map(summarize)).toEqual([{ ...REFUSED, '@': 2, cancelReason: empty }]);
+    expect(stream.create({ k: 'b', end: 'b' }).map(summarize)).toEqual([{ ...REFUSED, '@': 2, cancelReason: empty }]);
     const past = 'etcdserver: mvcc: required revision has been compacted';
-    expect(stream.create({ k: 'a', startRevision: -1 }).map(brief)).toEqual([
+    expect(stream.create({ k: 'a', startRevision: -1 }).map(summarize)).toEqual([
       { ...REFUSED, '@': 2, cancelReason: past },
     ]);
     expect(stream.create({ k: 'b', end: 'a', startRevision: -1 })[0]).toMatchObject({ cancelReason: past });
     const used = 'mvcc: duplicate watch ID provided on the WatchStream';
-    expect(stream.create({ k: 'a', watchId: 7n }).map(brief)).toEqual([{ ...REFUSED, '@': 2, cancelReason: used }]);
+    expect(stream.create({ k: 'a', watchId: 7n }).map(summarize)).toEqual([{ ...REFUSED, '@': 2, cancelReason: used }]);
     world.put('a');
     expect(stream.sink.take().at(-1)).toMatchObject({ watchId: 7n, canceled: false });
     expect(stream.stream.size).toBe(1);
@@ -80,16 +80,16 @@ describe('WatchStream, creating', () => {
       checked.push(`${text(key)},${text(end)}`);
       return text(key) === 'x' ? denied : undefined;
     });
-    expect(stream.create({ k: 'x' }).map(brief)).toEqual([{ ...REFUSED, '@': 1, cancelReason: denied }]);
+    expect(stream.create({ k: 'x' }).map(summarize)).toEqual([{ ...REFUSED, '@': 1, cancelReason: denied }]);
     expect(stream.create({ k: '', end: '\0' })[0]).toMatchObject({ created: true, canceled: false });
     expect(checked).toEqual(['x,', '\0,\0']);
   });
 
   it("rejects a watcher above the hub's limit", () => {
     const stream = new World({ watchersMax: 1 }).open();
-    expect(stream.create({ k: 'a' }).map(brief)).toEqual([{ watchId: 0n, created: true, '@': 1 }]);
+    expect(stream.create({ k: 'a' }).map(summarize)).toEqual([{ watchId: 0n, created: true, '@': 1 }]);
     const reason = 'etcdserver: too many requests';
-    expect(stream.create({ k: 'a' }).map(brief)).toEqual([{ ...REFUSED, '@': 1, cancelReason: reason }]);
+    expect(stream.create({ k: 'a' }).map(summarize)).toEqual([{ ...REFUSED, '@': 1, cancelReason: reason }]);
   });
 
   it('sends created and then canceled for a compacted start revision, but accepts the compaction revision itself', () => {
@@ -97,13 +97,13 @@ describe('WatchStream, creating', () => {
     for (let i = 0; i < 9; i++) world.put('a');
     world.history.compact(5);
     const stream = world.open();
-    expect(stream.create({ k: 'a', startRevision: 4 }).map(brief)).toEqual([
+    expect(stream.create({ k: 'a', startRevision: 4 }).map(summarize)).toEqual([
       { watchId: 0n, created: true, '@': 10 },
       { watchId: 0n, canceled: true, compactRevision: 5, '@': 0 },
     ]);
     stream.create({ k: 'a', startRevision: 5 });
     world.settle();
-    expect(brief(stream.sink.take().at(-1)!)).toEqual({ watchId: 1n, '@': 10, events: 6 });
+    expect(summarize(stream.sink.take().at(-1)!)).toEqual({ watchId: 1n, '@': 10, events: 6 });
   });
 
   it('reserves the ID of a compacted watch, and ignores progress requests, until the client cancels it', () => {
@@ -116,9 +116,9 @@ describe('WatchStream, creating', () => {
     world.put('a');
     expect(stream.create({ k: 'a', watchId: 6n })[0]).toMatchObject({ watchId: -1n, canceled: true });
     expect(stream.progress()).toEqual([]);
-    expect(stream.cancel(6n).map(brief)).toEqual([{ watchId: 6n, canceled: true, '@': 11 }]);
+    expect(stream.cancel(6n).map(summarize)).toEqual([{ watchId: 6n, canceled: true, '@': 11 }]);
     expect(stream.cancel(6n)).toEqual([]);
-    expect(stream.progress().map(brief)).toEqual([{ watchId: -1n, '@': 11 }]);
+    expect(stream.progress().map(summarize)).toEqual([{ watchId: -1n, '@': 11 }]);
     expect(stream.create({ k: 'a', watchId: 6n })[0]).toMatchObject({ watchId: 6n, canceled: false });
   });
 
@@ -127,7 +127,7 @@ describe('WatchStream, creating', () => {
     const stream = world.open();
     stream.create({ k: 'a', startRevision: 4 });
     for (let i = 0; i < 4; i++) world.put('a');
-    expect(stream.sink.take().map(brief)).toEqual([
+    expect(stream.sink.take().map(summarize)).toEqual([
       { watchId: 0n, created: true, '@': 1 },
       { watchId: 0n, '@': 4, events: 1 },
       { watchId: 0n, '@': 5, events: 1 },
@@ -143,7 +143,7 @@ describe('WatchStream, creating', () => {
     key.fill(255);
     rangeEnd.fill(255);
     world.put('b');
-    expect(brief(stream.sink.take().at(-1)!)).toEqual({ watchId: 0n, '@': 2, events: 1 });
+    expect(summarize(stream.sink.take().at(-1)!)).toEqual({ watchId: 0n, '@': 2, events: 1 });
   });
 
   it('ignores an empty request', () => {
@@ -160,7 +160,7 @@ describe('WatchStream, cancelling', () => {
     stream.create({ k: 'a' });
     world.put('a');
     expect(stream.cancel(1n)).toEqual([]);
-    expect(stream.cancel(0n).map(brief)).toEqual([{ watchId: 0n, canceled: true, '@': 2 }]);
+    expect(stream.cancel(0n).map(summarize)).toEqual([{ watchId: 0n, canceled: true, '@': 2 }]);
     expect(stream.cancel(0n)).toEqual([]);
     stream.sink.take();
     world.put('a');
@@ -177,7 +177,7 @@ describe('WatchStream, cancelling', () => {
     stream.cancel(0n);
     stream.drain();
     world.settle();
-    expect(stream.sink.responses.slice(sent).map(brief)).toEqual([{ watchId: 0n, canceled: true, '@': 10 }]);
+    expect(stream.sink.responses.slice(sent).map(summarize)).toEqual([{ watchId: 0n, canceled: true, '@': 10 }]);
   });
 
   it('closing ends all watchers and sends nothing', () => {
@@ -218,17 +218,17 @@ describe('WatchStream, progress', () => {
     const stream = world.open();
     expect(stream.progress()).toEqual([]);
     stream.create({ k: 'a' });
-    expect(stream.progress().map(brief)).toEqual([{ watchId: -1n, '@': 2 }]);
+    expect(stream.progress().map(summarize)).toEqual([{ watchId: -1n, '@': 2 }]);
     stream.create({ k: 'a', startRevision: 2 });
     expect(stream.progress()).toEqual([]);
     world.settle();
-    expect(stream.progress().map(brief)).toEqual([{ watchId: -1n, '@': 2 }]);
+    expect(stream.progress().map(summarize)).toEqual([{ watchId: -1n, '@': 2 }]);
     stream.create({ k: 'a', startRevision: 4 });
     expect(stream.progress()).toEqual([]);
     world.put('a');
     expect(stream.progress()).toEqual([]);
     world.put('b');
-    expect(stream.progress().map(brief)).toEqual([{ watchId: -1n, '@': 4 }]);
+    expect(stream.progress().map(summarize)).toEqual([{ watchId: -1n, '@': 4 }]);
   });
 
   it('notifies quiet watchers that asked for it, not those that just had events', () => {
@@ -241,9 +241,9 @@ describe('WatchStream, progress', () => {
     world.put('a');
     stream.sink.take();
     world.hub.progressTick();
-    expect(stream.sink.take().map(brief)).toEqual([{ watchId: 1n, '@': 2 }]);
+    expect(stream.sink.take().map(summarize)).toEqual([{ watchId: 1n, '@': 2 }]);
     world.hub.progressTick();
-    expect(stream.sink.take().map(brief)).toEqual([
+    expect(stream.sink.take().map(summarize)).toEqual([
       { watchId: 0n, '@': 2 },
       { watchId: 1n, '@': 2 },
     ]);
@@ -259,7 +259,7 @@ describe('WatchStream, progress', () => {
     expect(stream.sink.take()).toEqual([]);
     world.settle();
     world.hub.progressTick();
-    expect(stream.sink.take().map(brief)).toEqual([{ watchId: 0n, '@': 2 }]);
+    expect(stream.sink.take().map(summarize)).toEqual([{ watchId: 0n, '@': 2 }]);
   });
 });
 
@@ -276,9 +276,9 @@ describe('WatchStream, fragments', () => {
     world.write(...big(7));
     const responses = stream.sink.take();
     const unfragmented = responses.filter(({ watchId }) => watchId === 1n);
-    expect(unfragmented.map(brief)).toEqual([{ watchId: 1n, '@': 2, events: 7 }]);
+    expect(unfragmented.map(summarize)).toEqual([{ watchId: 1n, '@': 2, events: 7 }]);
     const fragments = responses.filter(({ watchId }) => watchId === 0n);
-    expect(fragments.map(brief)).toEqual([
+    expect(fragments.map(summarize)).toEqual([
       { watchId: 0n, '@': 2, fragment: true, events: 3 },
       { watchId: 0n, '@': 2, fragment: true, events: 3 },
       { watchId: 0n, '@': 2, events: 1 },

@@ -53,7 +53,7 @@ function addition(index: number, id: bigint, term = 1): EntryInit {
 }
 
 /** The rejoining state without its callback. */
-function lossIn({ rejoining }: MemberState): object | undefined {
+function rejoiningOf({ rejoining }: MemberState): object | undefined {
   return rejoining && { ...rejoining, onCertain: undefined };
 }
 
@@ -180,7 +180,7 @@ describe('joining a cluster', () => {
           JOINING,
           respondingWith(() => (left.shift() ?? responses[1])()),
         );
-        expect(lossIn(state)).toEqual(expected);
+        expect(rejoiningOf(state)).toEqual(expected);
         await closeState(state);
       }
     }
@@ -197,7 +197,7 @@ describe('joining a cluster', () => {
       JOINING,
       respondingWith(() => (left.shift() ?? list(false))()),
     );
-    expect(lossIn(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo: undefined });
+    expect(rejoiningOf(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo: undefined });
     await closeState(state);
   });
 
@@ -217,7 +217,7 @@ describe('joining a cluster', () => {
         JOINING,
         respondingWith(() => (left.shift() ?? list(true, two))()),
       );
-      expect(lossIn(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo });
+      expect(rejoiningOf(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo });
       await closeState(state);
     }
   });
@@ -241,7 +241,7 @@ describe('joining a cluster', () => {
     const members = [{ ...member(bootstrapped.memberId, 'a'), peerURLs: ['http://a:2380'] }, ...others];
     const network = respondingWith(() => Promise.resolve({ clusterId: bootstrapped.clusterId, members }));
     const state = await new DataDirectory().open(JOINING, network);
-    expect(lossIn(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo: undefined });
+    expect(rejoiningOf(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo: undefined });
     await closeState(state);
   });
 

@@ -6,7 +6,7 @@ import { newMessage } from '#core/raft/messages.ts';
 import { decodeNote, type ReceivedNote } from '#server/peers/notes.ts';
 import { ComparedCluster, type ComparedMember } from '../support/compared-members.ts';
 
-function three(): [ComparedCluster, ComparedMember, ComparedMember, ComparedMember] {
+function threeMembers(): [ComparedCluster, ComparedMember, ComparedMember, ComparedMember] {
   const cluster = new ComparedCluster(3);
   return [cluster, ...(cluster.members as [ComparedMember, ComparedMember, ComparedMember])];
 }
@@ -43,7 +43,7 @@ test.each([
 
 describe('a difference between members that existed before the first comparison', () => {
   test('is logged once, survives a restart, and ends when the states become equal', async () => {
-    const [cluster, a, b] = three();
+    const [cluster, a, b] = threeMembers();
     a.lessor.size = 1;
     await cluster.start();
     expect(b.reported).toEqual(['leases: 0 here, 1 on the peer']);
@@ -55,7 +55,7 @@ describe('a difference between members that existed before the first comparison'
   });
 
   test('in a value triggers no action when it first affects a write result', async () => {
-    const [cluster, a, b] = three();
+    const [cluster, a, b] = threeMembers();
     a.kvHash = 2;
     await cluster.start();
     expect(b.reported).toEqual([expect.stringContaining('HashKV')]);
@@ -65,7 +65,7 @@ describe('a difference between members that existed before the first comparison'
   });
 
   test('in a value is hashed once per compaction, and the record stays bounded', async () => {
-    const [cluster, a, b, c] = three();
+    const [cluster, a, b, c] = threeMembers();
     a.kvHash = 2;
     await cluster.start();
     c.isSilent = true;
@@ -78,7 +78,7 @@ describe('a difference between members that existed before the first comparison'
   });
 
   test('triggers no action if it arrives in a snapshot, even after a crash during the installation', async () => {
-    const [cluster, a] = three();
+    const [cluster, a] = threeMembers();
     await cluster.start();
     a.agreement.beforeReplacement();
     a.store.keyCount++;
@@ -89,7 +89,7 @@ describe('a difference between members that existed before the first comparison'
   test.each(['{', 'null', '{"baselines":[null],"differing":[]}'])(
     'is assumed, and triggers no action, if the agreement file contains %s',
     async (file) => {
-      const [cluster, a] = three();
+      const [cluster, a] = threeMembers();
       await cluster.start();
       a.file = file;
       a.store.keyCount++;
@@ -100,7 +100,7 @@ describe('a difference between members that existed before the first comparison'
 });
 
 test('members that began with the empty state agree without a hash', async () => {
-  const [cluster, a] = three();
+  const [cluster, a] = threeMembers();
   for (const member of cluster.members) {
     member.start();
     member.agreement.replaced('empty state');
@@ -111,7 +111,7 @@ test('members that began with the empty state agree without a hash', async () =>
 });
 
 test('a differing peer that sends no baselines is logged, but never gets the confirmation that would make it act', async () => {
-  const [cluster, old, b] = three();
+  const [cluster, old, b] = threeMembers();
   old.isSilent = true;
   await cluster.start();
   for (const kind of ['digest', 'digest query', 'digest query'] as const) {

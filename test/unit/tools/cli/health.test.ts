@@ -10,7 +10,7 @@ import { runSubcommand } from '#tools/cli/run-subcommand.ts';
 import { CertificateFolder, type Issued } from '../../../support/certificates.ts';
 
 const PID = 7;
-const asked: string[] = [];
+const requested: string[] = [];
 let dir = '';
 let server: Server;
 let url = '';
@@ -41,7 +41,7 @@ const PROGRAM = ['node', '--max-semi-space-size=8', '/usr/local/bin/etcd'];
 beforeAll(async () => {
   dir = mkdtempSync(join(tmpdir(), 'quorate-health-'));
   server = createServer((request, response) => {
-    asked.push(request.url ?? '');
+    requested.push(request.url ?? '');
     response.statusCode = request.url === '/sick' ? 503 : 200;
     response.end(request.url === '/sick' ? 'no leader\n' : 'ok\n');
   });
@@ -62,20 +62,20 @@ afterAll(() => {
   rmSync(dir, { recursive: true });
 });
 
-describe('health at a URL', () => {
-  test('is what the server answers', async () => {
+describe('the health check of a URL', () => {
+  test("returns the result of the server's /readyz, or of the given path", async () => {
     expect(await healthAt(url)).toEqual({ isHealthy: true, text: 'ok' });
-    expect(asked.at(-1)).toBe('/readyz');
+    expect(requested.at(-1)).toBe('/readyz');
     expect(await healthAt(`${url}/sick`)).toEqual({ isHealthy: false, text: 'no leader' });
   });
 
-  test('where nobody listens', async () => {
+  test('is unhealthy if the connection is refused', async () => {
     const { isHealthy, text } = await healthAt('http://127.0.0.1:1');
     expect(isHealthy).toBe(false);
     expect(text).toContain('ECONNREFUSED');
   });
 
-  test('as a command: exit code and where the text goes', async () => {
+  test('as a command, exits with 0 and prints to stdout, or with 1 and prints to stderr', async () => {
     const out: string[] = [];
     const errors: string[] = [];
     const output = { out: (text: string) => out.push(text), error: (line: string) => errors.push(line) };
@@ -89,29 +89,29 @@ describe('health at a URL', () => {
   });
 });
 
-describe('health of a process', () => {
-  test('is asked where its flags say', async () => {
+describe('the health check of a process', () => {
+  test('finds the URL in its flags', async () => {
     const proc = processWith([...PROGRAM, `--listen-client-urls=${url}`, '--advertise-client-urls', url]);
     expect(await healthOfProcess(PID, proc)).toEqual({ isHealthy: true, text: 'ok' });
   });
 
-  test('also after the program word of a command for the image of etcd', async () => {
+  test("finds the flags after a repeated program name, as in commands for etcd's image", async () => {
     const proc = processWith([...PROGRAM, '/usr/local/bin/etcd', `--listen-metrics-urls=${url}`]);
     expect(await healthOfProcess(PID, proc)).toEqual({ isHealthy: true, text: 'ok' });
   });
 
-  test('or its variables', async () => {
+  test('finds the URL in its environment variables', async () => {
     const env = ['PATH=/bin', `ETCD_LISTEN_METRICS_URLS=${url}`];
     expect(await healthOfProcess(PID, processWith(PROGRAM, env))).toEqual({ isHealthy: true, text: 'ok' });
   });
 
-  test('or its configuration file, relative to its directory', async () => {
+  test('finds the URL in its configuration file, relative to its working directory', async () => {
     writeFileSync(join(dir, 'conf.yml'), `listen-metrics-urls: ${url}\n`);
     const proc = processWith([...PROGRAM, '--config-file', 'conf.yml']);
     expect(await healthOfProcess(PID, proc)).toEqual({ isHealthy: true, text: 'ok' });
   });
 
-  test('with its own certificate, where one is asked for', async () => {
+  test("presents the process's own certificate if the server requires one", async () => {
     const proc = processWith([
       ...PROGRAM,
       `--listen-client-urls=${secureUrl}`,
@@ -122,7 +122,7 @@ describe('health of a process', () => {
     expect(await healthOfProcess(PID, proc)).toEqual({ isHealthy: true, text: 'ok, secure' });
   });
 
-  test('that is no server', async () => {
+  test('is unhealthy if the process is not a server or does not exist', async () => {
     const { isHealthy, text } = await healthOfProcess(PID, processWith([...PROGRAM, '--no-such-flag']));
     expect(isHealthy).toBe(false);
     expect(text).toContain('not a server');

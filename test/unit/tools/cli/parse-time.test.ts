@@ -17,7 +17,7 @@ test.each([
   ['Mon Dec  7 17:45:00 UTC 2026', '2026-12-07T17:45:00.000Z'],
   ['Thu Dec 17 05:45:00 PM UTC 2026', '2026-12-17T17:45:00.000Z'],
   ['Thu Dec 17 12:45:00 AM UTC 2026', '2026-12-17T00:45:00.000Z'],
-])('%s is %s', (text, iso) => {
+])('parses %s as %s', (text, iso) => {
   expect(parseTimeMs(text)).toBe(Date.parse(iso));
 });
 

@@ -1,4 +1,4 @@
-/** Files that are damaged: `snapshot restore`, `status` and `hashkv` say so in one line, and nothing is left behind. */
+/** For a damaged file, `snapshot restore`, `status` and `hashkv` print a one-line error and leave nothing behind. */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -47,8 +47,8 @@ function withChecksum(database: Uint8Array): Uint8Array {
   return Buffer.concat([database, createHash('sha256').update(database).digest()]);
 }
 
-/** Writes the file and restores it; the error, or undefined where it was restored. */
-async function restored(bytes: Uint8Array, ...flags: string[]): Promise<string | undefined> {
+/** Writes the file and restores it. Returns the error, or undefined on success. */
+async function restoreError(bytes: Uint8Array, ...flags: string[]): Promise<string | undefined> {
   writeFileSync(file, bytes);
   const { exitCode, error } = await runQuorate('snapshot', 'restore', file, '--data-dir', target, ...flags);
   const names = readdirSync(dir).sort();
@@ -60,51 +60,55 @@ async function restored(bytes: Uint8Array, ...flags: string[]): Promise<string |
 }
 
 describe('a snapshot file', () => {
-  test('that is whole is restored', async () => {
-    expect(await restored(withChecksum(DATABASE))).toBeUndefined();
-    expect(await restored(DATABASE, '--skip-hash-check')).toBeUndefined();
+  test('that is intact is restored', async () => {
+    expect(await restoreError(withChecksum(DATABASE))).toBeUndefined();
+    expect(await restoreError(DATABASE, '--skip-hash-check')).toBeUndefined();
   });
 
-  test('with a checksum is refused whatever bit of it flips, and wherever it ends', { timeout: 120_000 }, async () => {
-    const whole = withChecksum(DATABASE);
+  test('with a checksum is rejected after any bit flip or truncation', { timeout: 120_000 }, async () => {
+    const intact = withChecksum(DATABASE);
     for (let seed = 0; seed < 60; seed++) {
       const random = new SeededRandom(seed);
-      const bytes = Uint8Array.from(whole);
-      // Each page gets its turn, the checksum too.
+      const bytes = Uint8Array.from(intact);
+      // Every page is hit, and so is the checksum.
       const at = Math.min(
-        (seed % Math.ceil(whole.length / PAGE_BYTES)) * PAGE_BYTES + random.below(PAGE_BYTES),
-        whole.length - 1,
+        (seed % Math.ceil(intact.length / PAGE_BYTES)) * PAGE_BYTES + random.below(PAGE_BYTES),
+        intact.length - 1,
       );
       bytes[at] = (bytes[at] ?? 0) ^ (1 << random.below(8));
-      expect(await restored(bytes), `seed ${seed}`).toMatch(/expected sha256|invalid database/);
-      expect(await restored(whole.subarray(0, random.below(whole.length))), `seed ${seed}`).toMatch(/^Error: /);
+      expect(await restoreError(bytes), `seed ${seed}`).toMatch(/expected sha256|invalid database/);
+      expect(await restoreError(intact.subarray(0, random.below(intact.length))), `seed ${seed}`).toMatch(/^Error: /);
     }
   });
 
-  test('without a checksum is restored or refused, and so do status and hashkv', { timeout: 120_000 }, async () => {
-    const refused = new Set<string>();
-    for (let seed = 0; seed < 60; seed++) {
-      const random = new SeededRandom(seed);
-      const bytes = Uint8Array.from(DATABASE);
-      for (let changes = 0; changes <= random.below(4); changes++) {
-        const page = 2 + random.below(bytes.length / PAGE_BYTES - 2);
-        // Mostly where lengths and page numbers are.
-        bytes[page * PAGE_BYTES + random.below(random.below(3) === 0 ? PAGE_BYTES : 200)] = random.below(256);
+  test(
+    'with random damage and no checksum makes restore, status and hashkv succeed or print a one-line error',
+    { timeout: 120_000 },
+    async () => {
+      const refused = new Set<string>();
+      for (let seed = 0; seed < 60; seed++) {
+        const random = new SeededRandom(seed);
+        const bytes = Uint8Array.from(DATABASE);
+        for (let changes = 0; changes <= random.below(4); changes++) {
+          const page = 2 + random.below(bytes.length / PAGE_BYTES - 2);
+          // Mostly where lengths and page numbers are.
+          bytes[page * PAGE_BYTES + random.below(random.below(3) === 0 ? PAGE_BYTES : 200)] = random.below(256);
+        }
+        const error = await restoreError(bytes, '--skip-hash-check');
+        if (error !== undefined) refused.add(error);
+        for (const command of [['snapshot', 'status', file], ...(seed % 6 === 0 ? [['hashkv', file]] : [])]) {
+          const { exitCode, error: text, out } = await runQuorate(...command);
+          expect(exitCode === 0 ? out : text, `seed ${seed}`).toMatch(exitCode === 0 ? /^[^\n]+$/ : /^Error: [^\n]+$/);
+        }
       }
-      const error = await restored(bytes, '--skip-hash-check');
-      if (error !== undefined) refused.add(error);
-      for (const command of [['snapshot', 'status', file], ...(seed % 6 === 0 ? [['hashkv', file]] : [])]) {
-        const { exitCode, error: text, out } = await runQuorate(...command);
-        expect(exitCode === 0 ? out : text, `seed ${seed}`).toMatch(exitCode === 0 ? /^[^\n]+$/ : /^Error: [^\n]+$/);
-      }
-    }
-    expect(refused.size).toBeGreaterThan(5);
-    for (const text of refused) expect(text).toMatch(/invalid database/);
-  });
+      expect(refused.size).toBeGreaterThan(5);
+      for (const text of refused) expect(text).toMatch(/invalid database/);
+    },
+  );
 
-  test('of something else is refused', async () => {
+  test('that is not a bbolt database is rejected', async () => {
     for (const bytes of [new Uint8Array(0), new Uint8Array(32), utf8Encode('text'), new Uint8Array(PAGE_BYTES * 4)]) {
-      expect(await restored(bytes, '--skip-hash-check')).toContain('invalid database: no valid meta page');
+      expect(await restoreError(bytes, '--skip-hash-check')).toContain('invalid database: no valid meta page');
     }
   });
 });

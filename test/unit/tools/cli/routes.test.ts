@@ -25,7 +25,7 @@ test.each([
   ['https://a:1, b:2', [{ isTls: true }, { target: 'dns:b:2', isTls: true }]],
   ['http://[fe80::1%25eth0]:1', [{ target: 'dns:[fe80::1%eth0]:1' }]],
   ['a:99999,dns:///b:2', [{ target: 'dns:b:2' }]],
-])('--endpoints %s', async (endpoints, expected) => {
+])('--endpoints %s is resolved to a route', async (endpoints, expected) => {
   expect(await routes({ endpoints })).toMatchObject(expected);
 });
 
@@ -46,7 +46,7 @@ test.each([
   [{ http_proxy: 'http://h' }, undefined, 'h'],
   [{ http_proxy: 'http://h', no_proxy: 'a' }, undefined, undefined],
   [{ http_proxy: 'socks5://h' }, undefined, undefined],
-])('the proxies of %j', async (env, first, fallback) => {
+])('the proxy and the fallback proxy are chosen from the environment %j', async (env, first, fallback) => {
   const [route] = await routes({ endpoints: 'a:1' }, env);
   expect([route!.proxy?.host, route!.fallbackProxy?.host]).toEqual([first, fallback]);
 });

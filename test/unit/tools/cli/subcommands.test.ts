@@ -38,7 +38,7 @@ describe('subcommands', () => {
     ['gateway', ['start', '--listen-addr=127.0.0.1:23790']],
     ['grpc-proxy', ['start', '--endpoints', 'x']],
     ['grpc-proxy', []],
-  ])('%s %j is said to be out of scope', async (name, rest) => {
+  ])('%s %j reports that the command is not part of quorate', async (name, rest) => {
     const { exitCode, out, errors } = await run(name, ...rest);
     expect(exitCode).toBe(1);
     expect(out).toEqual([]);
@@ -63,7 +63,7 @@ describe('subcommands', () => {
     expect((await run('help', 'snapshot', 'save')).out[0]).toContain('--endpoints');
   });
 
-  test('help for a mistyped command is a suggestion', async () => {
+  test('help for a mistyped command suggests the right one', async () => {
     expect(await run('help', 'inspct')).toEqual({
       exitCode: 1,
       out: [],
@@ -76,7 +76,7 @@ describe('subcommands', () => {
   });
 
   test.each(['127.0.0.1:2379', 'localhost:2379', 'ftp://127.0.0.1'])(
-    'health --url %s names flag and value',
+    'health --url %s is rejected with the flag and the value in the error',
     async (url) => {
       expect(await run('health', '--url', url)).toEqual({
         exitCode: 1,
@@ -86,7 +86,7 @@ describe('subcommands', () => {
     },
   );
 
-  test('have help', async () => {
+  test('print their help for --help', async () => {
     const { exitCode, out, errors } = await run('gateway', '--help');
     expect({ exitCode, errors }).toEqual({ exitCode: 0, errors: [] });
     expect(out.join('\n')).toContain('quorate gateway');

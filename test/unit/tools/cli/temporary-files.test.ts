@@ -9,7 +9,7 @@ test('many restores in one process share one listener per signal', () => {
   expect(process.listenerCount('SIGINT')).toBeLessThanOrEqual(before + 1);
 });
 
-test("the temporary paths of a save leave an operator's directories FILE.part and FILE.work alone", () =>
+test("snapshot save does not touch an operator's directories FILE.part and FILE.work", () =>
   withTemporaryDirectory('test', async (dir) => {
     const file = join(dir, 'saved.db');
     for (const own of [`${file}.part`, `${file}.work`]) {

@@ -1,4 +1,4 @@
-/** The checks as functions of facts. test/doctor tries their claims on real clusters. */
+/** The checks as pure functions of facts. test/doctor runs them against real clusters. */
 import { describe, expect, test } from 'vitest';
 import { parseMetrics } from '#core/base/metrics-text.ts';
 import { reportText } from '#tools/cli/doctor/report-text.ts';
@@ -104,7 +104,7 @@ const DOWN: Change = {
   peerPorts: [{ url: 'https://c:2380', certificates: GONE, access: GONE }],
 };
 
-test('a healthy cluster has no problem, and each claim is made', () => {
+test('a healthy cluster has no problems, and every check reports ok', () => {
   const { problems, lines } = examine();
   expect(problems).toEqual([]);
   expect(lines).toEqual(
@@ -119,7 +119,7 @@ test('a healthy cluster has no problem, and each claim is made', () => {
   );
 });
 
-test('what an earlier release cannot show is a note', () => {
+test('a check that an earlier release has no metrics for yields a note', () => {
   const series = Object.fromEntries([RELEASE, INFO, age('start'), age('backup')].map((name) => [name, undefined]));
   const { problems, report } = examine({ all: { series, flags: { isComplete: false } } });
   expect(problems).toEqual([]);
@@ -129,7 +129,7 @@ test('what an earlier release cannot show is a note', () => {
 
 test.for<[string, Record<string, Change>, RegExp]>([
   [
-    'cut followers',
+    'followers that are disconnected from each other',
     { b: { series: { [link('c')]: 0 } }, c: { series: { [link('b')]: 0 } } },
     /^warning fault-tolerance .*b and c are not connected/,
   ],
@@ -145,7 +145,7 @@ test.for<[string, Record<string, Change>, RegExp]>([
     /^warning disk \[b\] .*last minute/,
   ],
   [
-    'writes without a sync',
+    'pending writes without any WAL sync',
     { a: { series: { ...syncs(2990, 0), etcd_server_proposals_pending: 1 } } },
     /^warning disk \[a\] writes are waiting/,
   ],
@@ -166,7 +166,7 @@ test.for<[string, Record<string, Change>, RegExp]>([
     /^warning authentication \[b\] also listens/,
   ],
   [
-    'hidden listeners',
+    'listeners that it cannot see',
     { b: { flags: { listenClientUrls: undefined } } },
     /^note authentication \[b\] its listeners are not visible/,
   ],
@@ -176,42 +176,42 @@ test.for<[string, Record<string, Change>, RegExp]>([
     /^warning certificates \[b\] could not start again/,
   ],
   [
-    'a problem of a later release',
+    'an unknown problem name from a later release',
     { b: { series: problem('start', 'new') } },
     /^warning restart \[b\] reports the problem "new"/,
   ],
   [
-    'a check from before the request',
+    'a self-check result that predates the request',
     { a: { series: { [age('backup')]: 2 } } },
     /^unknown backup \[a\] has not finished/,
   ],
   [
-    'an emptied backup',
+    'a backup with missing objects',
     { a: { series: problem('backup', 'incomplete') } },
     /^failure backup \[a\] finds objects missing/,
   ],
   [
-    'a generation that began empty',
+    'a backup generation that began empty',
     { a: { series: problem('backup', 'shadowing') } },
     /^warning backup \[a\] writes a generation that began empty/,
   ],
   [
-    'replaced objects',
+    'backup objects that were replaced',
     { a: { series: { quorate_backup_losses_total: 1 } } },
     /^note backup \[a\] has replaced missing objects/,
   ],
   [
-    'a follower without the backup',
+    'a follower that finds no backup',
     { b: { series: problem('backup', 'no-backup') } },
     /^warning backup \[b\] could not take over/,
   ],
   [
-    'another key',
+    'a member with another backup key',
     { b: { series: { [INFO]: undefined, [INFO.replace('k1', 'k2')]: 1 } } },
     /^warning backup \[b\] has the backup key k2/,
   ],
   [
-    'another destination',
+    'a member with another backup destination',
     { b: { series: { [INFO]: undefined, [INFO.replace('g1', 'g2')]: 1 } } },
     /^warning backup \[b\] finds the generation g2/,
   ],
@@ -225,7 +225,7 @@ test.for<[string, Record<string, Change>, RegExp]>([
   expect(examine(changes).lines).toContainEqual(expect.stringMatching(finding));
 });
 
-test('followers need not find a snapshot that the leader completes during the examination', () => {
+test('followers are not reported for missing a snapshot that the leader completes during the examination', () => {
   const follower = { series: problem('backup', 'no-backup') };
   const leader = { ...follower, before: { quorate_backup_snapshot_timestamp_seconds: 0 } };
   expect(examine({ a: leader, all: follower }).problems).toEqual([]);
@@ -236,7 +236,7 @@ test('the advice for a generation that began empty also covers an intended start
   expect(reportText(report)).toMatch(/restore the earlier generation.*meant to start empty, move that generation/);
 });
 
-test('members that form two clusters have no fault tolerance', () => {
+test('members that form two clusters are a failure, and suppress the ok results for quorum and data', () => {
   const differingViews = [
     { memberId: 'a', leaderId: 'a', memberIds: ['a'] },
     { memberId: 'b', leaderId: 'b', memberIds: NAMES },
@@ -249,18 +249,18 @@ test('members that form two clusters have no fault tolerance', () => {
 describe('members that are down', () => {
   const survivor = { series: { [link('c')]: 0 } };
 
-  test('one is reported once, and with its effect on the fault tolerance', () => {
+  test('are reported once, together with the effect on fault tolerance', () => {
     expect(examine({ c: DOWN, all: survivor }).problems).toEqual([
       expect.stringMatching(/^failure members \[c\] is down/),
       expect.stringMatching(/^warning fault-tolerance .*none may fail/),
     ]);
   });
 
-  test('one is not passed over with --skip=members', () => {
+  test('still make other checks unknown with --skip=members', () => {
     expect(examine({ c: DOWN, all: survivor }, {}, ['members']).problems).toContain('unknown repair [c] not reached');
   });
 
-  test('without a quorum, no advice needs one', () => {
+  test('get no advice that needs a quorum if the quorum is lost', () => {
     const ports = member('a').ports.map((port) => ({ ...port, readError: 'no leader' }));
     const { report } = examine({ a: { ports, series: { [link('b')]: 0, [link('c')]: 0 } }, all: DOWN });
     const advice = reportText(report).match(/(?<=next: ).*/g) ?? [];

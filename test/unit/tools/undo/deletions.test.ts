@@ -47,12 +47,12 @@ function planRange(first: number): Promise<Plan> {
   return planOn(cluster, { scope, revision: first - 1, deletion: { first, last: cluster.revision } });
 }
 
-test('an offered command can name the default prefix', () => {
+test('a suggested undo command can name the default --etcd-prefix explicitly', () => {
   const selection = { root: DEFAULT_ROOT, prefix: DEFAULT_ROOT, namespaces: [], selector: undefined };
   expect(selectionWords({ ...selection, namesRoot: true })).toContain('--etcd-prefix=/registry');
 });
 
-describe('the list', () => {
+describe('the list of deletions', () => {
   test('counts the deletes that do not fit in memory', async () => {
     for (const key of [...numbered('a/'), 'b']) cluster.put(key, 'x');
     cluster.deleteAtOnce(...numbered('a/'));
@@ -62,7 +62,7 @@ describe('the list', () => {
     expect(await findDeletions(search)).toMatchObject({ dropped: 12, span: { first }, deletions: [{}] });
   });
 
-  test('under a prefix allows for unseen dependents and finalizers', async () => {
+  test('under a prefix warns of dependents and finalizers that it cannot see', async () => {
     for (const key of [SET, `${SET}2`]) encrypt(key);
     cluster.delete(SET);
     const args = { prefix: '/t/statefulsets/', 'etcd-prefix': '/t' };
@@ -71,7 +71,7 @@ describe('the list', () => {
     expect(printed).toMatch(/--with-dependents[^]*Encrypted objects that only a finalizer holds/);
   });
 
-  test('does not count leased keys, Pods and few keys as bulk', async () => {
+  test('does not flag leased keys, Pods or fewer than ten keys as a bulk deletion', async () => {
     const keys = [...numbered('/app/'), ...numbered('/registry/pods/shop/'), ...numbered('/few/', 9)];
     for (const key of keys) cluster.put(key, 'x');
     for (const key of numbered('/leased/')) cluster.put(key, 'x', 1n);
@@ -83,7 +83,7 @@ describe('the list', () => {
     ]);
   });
 
-  test('ends a run at a request, a gap and a repeated key', async () => {
+  test('ends a group of deletes at a range delete, a revision gap or a repeated key', async () => {
     for (const key of numbered('a/', 8)) cluster.put(key, 'x');
     cluster.delete('a/0');
     cluster.deleteAtOnce('a/1', 'a/2');
@@ -109,14 +109,14 @@ describe('the list', () => {
   });
 });
 
-describe("a namespace's row", () => {
+describe('a listed namespace deletion', () => {
   beforeEach(() => {
     for (const key of [NAMESPACE, ACCOUNT, SECRET]) put(key);
     put(NAMESPACE, DELETING);
     cluster.delete(ACCOUNT);
   });
 
-  test('that was listed during the termination covers the rest of it, and nothing later', async () => {
+  test('that was listed during the termination covers the rest of it, but no later deletes', async () => {
     const row = await onlyRow();
     expect((await planRow(cluster, row)).blockers).toHaveLength(1);
     expect(keysOf(await planRow(cluster, row, { revertModified: true }))).toEqual([NAMESPACE, ACCOUNT]);
@@ -128,7 +128,7 @@ describe("a namespace's row", () => {
     expect(keysOf(await planRow(cluster, row))).toEqual([NAMESPACE, ACCOUNT, SECRET]);
   });
 
-  test.each([0, 1])('whose beginning is compacted needs an older history (%i later deletes)', async (later) => {
+  test.each([0, 1])('cannot be planned if its beginning is compacted (%i later deletes)', async (later) => {
     cluster.compactRevision = cluster.delete(SECRET) - later;
     cluster.delete(NAMESPACE);
     const row = await onlyRow();
@@ -137,12 +137,12 @@ describe("a namespace's row", () => {
     expect(keysOf(await planRow(cluster, row))).toEqual([NAMESPACE, ACCOUNT, SECRET]);
   });
 
-  test('is refused if the history ends before the termination did', async () => {
+  test('is refused if the history ends before the termination finished', async () => {
     const row = await onlyRow();
     await expect(planRow(new MemoryCluster(), row, { history: cluster })).rejects.toThrow('undo without --deletion');
   });
 
-  test('does not count Events and excluded keys against the size of the plan', async () => {
+  test("does not count Events and excluded keys towards the plan's size limit", async () => {
     const keys = [...numbered('/t/events/shop/'), ...numbered('/t/configmaps/shop/')];
     for (const key of keys) put(key);
     cluster.delete(...keys, NAMESPACE);
@@ -153,39 +153,45 @@ describe("a namespace's row", () => {
     expect(Object.fromEntries(plan.skipped)).toEqual({ event: 12, excluded: 12 });
   });
 
-  test('is complete if the search covered only a part of it', async () => {
+  test('restores the entire namespace even if the search covered only part of it', async () => {
     cluster.delete(SECRET, NAMESPACE);
     const row = await onlyRow({ prefix: Buffer.from(NAMESPACE) });
     expect(keysOf(await planRow(cluster, row))).toEqual([NAMESPACE, ACCOUNT, SECRET]);
   });
 });
 
-test.each([false, true])('an open row ends where it was reverted (encrypted: %s)', async (isEncrypted) => {
-  for (const key of [NAMESPACE, ACCOUNT, SECRET]) (isEncrypted ? encrypt : put)(key);
-  if (isEncrypted) encrypt(NAMESPACE, 'terminating');
-  else put(NAMESPACE, DELETING);
-  cluster.delete(ACCOUNT);
-  const row = await onlyRow();
-  await applyPlan(cluster, (await planRow(cluster, row, { revertModified: true })).groups);
-  cluster.delete(SECRET);
-  expect(keysOf(await planRow(cluster, row, { revertModified: true }))).toEqual([]);
-});
-
-describe('an encrypted store', () => {
-  test.each([false, true])('a range is no termination (one follows: %s)', async (terminates) => {
-    put(NAMESPACE);
-    for (const key of [CLAIM, SECRET]) encrypt(key);
-    encrypt(CLAIM, 'terminating');
-    const first = encrypt(SECRET, 'rotated');
-    cluster.delete(CLAIM);
-    if (terminates) put(NAMESPACE, DELETING);
+test.each([false, true])(
+  'a listed unfinished deletion excludes deletes made after it was reverted (encrypted: %s)',
+  async (isEncrypted) => {
+    for (const key of [NAMESPACE, ACCOUNT, SECRET]) (isEncrypted ? encrypt : put)(key);
+    if (isEncrypted) encrypt(NAMESPACE, 'terminating');
+    else put(NAMESPACE, DELETING);
+    cluster.delete(ACCOUNT);
+    const row = await onlyRow();
+    await applyPlan(cluster, (await planRow(cluster, row, { revertModified: true })).groups);
     cluster.delete(SECRET);
-    const plan = await planRange(first);
-    expect(statesOf(plan)).toEqual(['active', 'rotated']);
-    expect(plan.warnings.join()).toContain('undo cannot check that');
-  });
+    expect(keysOf(await planRow(cluster, row, { revertModified: true }))).toEqual([]);
+  },
+);
 
-  test('a readable claim of an encrypted owner gets a warning', async () => {
+describe('undo on an encrypted store', () => {
+  test.each([false, true])(
+    'does not assume that a revision range is a namespace termination (one follows: %s)',
+    async (terminates) => {
+      put(NAMESPACE);
+      for (const key of [CLAIM, SECRET]) encrypt(key);
+      encrypt(CLAIM, 'terminating');
+      const first = encrypt(SECRET, 'rotated');
+      cluster.delete(CLAIM);
+      if (terminates) put(NAMESPACE, DELETING);
+      cluster.delete(SECRET);
+      const plan = await planRange(first);
+      expect(statesOf(plan)).toEqual(['active', 'rotated']);
+      expect(plan.warnings.join()).toContain('undo cannot check that');
+    },
+  );
+
+  test('warns about a readable PersistentVolumeClaim with an encrypted owner', async () => {
     encrypt(WIDGET);
     const first = put(CLAIM, { owners: [{ kind: 'Widget', name: 'w', uid: WIDGET }] }) + 1;
     cluster.delete(WIDGET, CLAIM);
@@ -220,7 +226,7 @@ describe('an encrypted store', () => {
     expect(words(await onlyRow())).toBe('--etcd-prefix=/t --deletion=8 --prefix=/t/ --to-revision=7');
   });
 
-  test('a claim comes back from before its deletionTimestamp', async () => {
+  test('restores a PersistentVolumeClaim as it was before its deletionTimestamp', async () => {
     encrypt(CLAIM);
     encrypt(CLAIM, 'terminating');
     cluster.delete(CLAIM);
@@ -228,12 +234,12 @@ describe('an encrypted store', () => {
   });
 });
 
-describe('a plan', () => {
+describe('an undo plan', () => {
   beforeEach(() => {
     for (const key of [NAMESPACE, DEFINITION, WIDGET, SET, CLAIM]) put(key);
   });
 
-  test('takes back the deletion of a held object, and of no other', async () => {
+  test('reverts the pending deletion of the selected object that a finalizer holds, and of no other', async () => {
     put(`${WIDGET}2`);
     put(WIDGET, DELETING);
     const row = await onlyRow({ namespaces: ['shop'] });
@@ -242,14 +248,14 @@ describe('a plan', () => {
     expect(keysOf(await planRow(cluster, row, { revertModified: true }))).toEqual([WIDGET]);
   });
 
-  test('restores a held object that has gone since it was listed', async () => {
+  test('restores an object that a finalizer held and that was deleted after it was listed', async () => {
     put(WIDGET, DELETING);
     const row = await onlyRow({ namespaces: ['shop'] });
     cluster.delete(WIDGET);
     expect(keysOf(await planRow(cluster, row))).toEqual([WIDGET]);
   });
 
-  test('writes the dependents that went with their owner in its txn, or names them', async () => {
+  test('restores garbage-collected dependents in the same txn as their owner, or reports them', async () => {
     const revoked = `${SECRET}-revoked`;
     for (const key of [SECRET, revoked]) put(key, { owners: [{ kind: 'Widget', name: 'w', uid: WIDGET }] });
     put(ACCOUNT, { owners: [{ kind: 'Secret', name: 'a', uid: SECRET }] });
@@ -263,7 +269,7 @@ describe('a plan', () => {
     expect(text((await deletionsIn(cluster)).at(-1)!.prefix)).toBe(SECRET);
   });
 
-  test('names the range that includes the dependents of a foreground deletion', async () => {
+  test('suggests a revision range that includes the dependents of a foreground deletion', async () => {
     put(SECRET, { owners: [{ kind: 'Widget', name: 'w', uid: WIDGET }] });
     const first = put(WIDGET, DELETING);
     const last = cluster.delete(SECRET, WIDGET);
@@ -273,13 +279,13 @@ describe('a plan', () => {
     expect([keysOf(wider), wider.warnings]).toEqual([[WIDGET, SECRET], []]);
   });
 
-  test('reports a missing definition', async () => {
+  test('reports a missing CustomResourceDefinition', async () => {
     cluster.delete(WIDGET, DEFINITION);
     const { problems } = await planRow(cluster, (await deletionsIn(cluster))[0]!);
     expect(problems.map(({ key }) => text(key))).toEqual([DEFINITION]);
   });
 
-  test('holds back a StatefulSet until its claims are back or excluded', async () => {
+  test('blocks a StatefulSet until its claims are restored or excluded', async () => {
     cluster.delete(SET, CLAIM);
     const [set, claim] = (await deletionsIn(cluster)) as [Deletion, Deletion];
     expect((await planRow(cluster, set)).blockers).toEqual([expect.stringContaining('empty volumes')]);
@@ -291,7 +297,7 @@ describe('a plan', () => {
     expect((await planRow(cluster, set)).blockers).toEqual([]);
   });
 
-  test('asks for a restart after it replaces an owner', async () => {
+  test('advises restarting kube-controller-manager after it replaces an owner', async () => {
     const revision = cluster.delete(SET) - 1;
     put(SET, { uid: 'new' });
     const scope = { root: Buffer.from('/t/'), prefix: Buffer.from(SET), namespaces: [] };

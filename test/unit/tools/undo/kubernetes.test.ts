@@ -57,7 +57,7 @@ function under(path: string): { scope: Scope } {
   return { scope: { root, prefix: utf8Encode(ROOT + path), namespaces: [] } };
 }
 
-describe('a namespace', () => {
+describe('undo of a namespace', () => {
   test('covers its keys of every type, and no others', async () => {
     const own = [NAMESPACE, 'configmaps/shop/a', 'services/specs/shop/a', 'example.com/widgets/shop/a'];
     const others = ['namespaces/shop2', 'configmaps/shop2/shop', 'minions/shop', 'example.com/gadgets/shop', 'health'];
@@ -82,7 +82,7 @@ describe('a namespace', () => {
       deleteNamespace(...contents);
     });
 
-    test('comes back as it was before it began terminating, from any revision since', async () => {
+    test('restores the state before termination began, from any later revision', async () => {
       for (let revision = before; revision < cluster.revision; revision++) {
         const made = await plan(revision);
         expect(made.revision, `from ${revision}`).toBe(before);
@@ -91,25 +91,25 @@ describe('a namespace', () => {
       }
     });
 
-    test('a prefix within it also goes back to that revision', async () => {
+    test('also goes back to that revision for a prefix within the namespace', async () => {
       const made = await plan(before + 4, under('secrets/shop/'));
       expect(paths(made)).toEqual(['secrets/shop/a']);
       expect(made.warnings[0]).toContain(`goes back to revision ${before}`);
     });
 
-    test('is listed once, with a revision from before its objects went', async () => {
+    test('lists the deletion once, with a revision before its objects were deleted', async () => {
       const selector = { first: before + (encrypts.test(NAMESPACE) ? 2 : 1), last: cluster.revision };
       expect(await deletionsIn(cluster)).toMatchObject([{ namespaces: ['shop'], selector, events: { length: 4 } }]);
     });
 
-    test('is not restored from a terminating state when the earlier one is compacted', async () => {
+    test('refuses to restore a terminating state if the earlier one is compacted', async () => {
       cluster.compactRevision = before + 4;
       await expect(plan(before + 4)).rejects.toThrow('compacted');
     });
   });
 
   test.each([/^$/, /./])(
-    'that is still terminating blocks the plan, unless it is reverted too (%s)',
+    'is blocked while the namespace is still terminating, unless that is reverted too (%s)',
     async (pattern) => {
       encrypts = pattern;
       put(NAMESPACE);
@@ -122,7 +122,7 @@ describe('a namespace', () => {
     },
   );
 
-  test('that is encrypted is a problem if nothing proves that it was active', async () => {
+  test('reports a problem if an encrypted namespace cannot be shown to have been active', async () => {
     encrypts = /./;
     for (const path of [NAMESPACE, ACCOUNT, NAMESPACE]) put(path);
     const revision = (cluster.compactRevision = cluster.revision);
@@ -132,7 +132,7 @@ describe('a namespace', () => {
     expect(problems(made)).toEqual([expect.stringContaining('may have been terminating')]);
   });
 
-  test('that is encrypted is a problem while its Pods drain', async () => {
+  test('reports a problem for an encrypted namespace whose Pods may still be draining', async () => {
     encrypts = /./;
     put(NAMESPACE);
     const before = put(ACCOUNT);
@@ -141,7 +141,7 @@ describe('a namespace', () => {
   });
 
   test.each([false, true])(
-    'that did not exist at the revision is an error (--remove-newer: %s)',
+    'fails if the namespace did not exist at the revision (--remove-newer: %s)',
     async (removeNewer) => {
       const revision = put('namespaces/other');
       put(NAMESPACE);
@@ -150,8 +150,8 @@ describe('a namespace', () => {
   );
 });
 
-describe('an object', () => {
-  test('that was being deleted comes back without its deletionTimestamp, or is reported', async () => {
+describe('during undo, an object', () => {
+  test('that was being deleted is restored without its deletionTimestamp, or reported if that version is compacted', async () => {
     put('secrets/shop/a');
     const original = cluster.value(`${ROOT}secrets/shop/a`)!;
     const revision = put('secrets/shop/a', DELETING);
@@ -190,7 +190,7 @@ describe('an object', () => {
     expect(Object.fromEntries(made.skipped)).toEqual({ managed: 3, opaquePod: 1, event: 1, lease: 1 });
   });
 
-  test('that was restored and then updated is no problem; another one of its name is', async () => {
+  test('that was restored and then updated is skipped, but a new object of the same name is reported', async () => {
     encrypts = /^secrets/;
     const all = ['configmaps/shop/a', 'secrets/shop/a', 'configmaps/shop/b', 'configmaps/shop/c', ACCOUNT];
     for (const path of all) put(path);
@@ -220,7 +220,7 @@ describe('an object', () => {
   });
 });
 
-describe('the order', () => {
+describe('the restore order', () => {
   function create(): number {
     put('statefulsets/shop/db');
     put('secrets/shop/adopted', ownedBy('example.com/widgets/shop/w', 'statefulsets/shop/db'));
@@ -240,7 +240,7 @@ describe('the order', () => {
     'secrets/shop/adopted',
   ];
 
-  test('is the namespace, data, then workloads, and each owner with its dependents', async () => {
+  test('is the namespace, then data, then workloads, with each owner beside its dependents', async () => {
     const revision = create();
     remove(...ALL);
     const made = await plan(revision);
@@ -252,7 +252,7 @@ describe('the order', () => {
   test.each([
     [/./, [0, 1, 2, 3, 6, 5, 4]],
     [/^secrets/, [0, 1, 2, 3, 4, 6, 5]],
-  ])('is that of creation for encrypted values, but claims come first (%s)', async (pattern, order) => {
+  ])('is the creation order for encrypted values, except that claims come first (%s)', async (pattern, order) => {
     encrypts = pattern;
     const revision = create();
     remove(...ALL);
@@ -261,7 +261,7 @@ describe('the order', () => {
     expect(made.mayHaveOwned).toBe(true);
   });
 
-  test('keeps an owner and its dependent in one txn, and survives a cycle', async () => {
+  test('keeps an owner and its dependent in one txn, and handles an ownership cycle', async () => {
     const fillers = Array.from({ length: 127 }, (_, i) => `configmaps/shop/${i}`);
     const owned = {
       'deployments/shop/d': {},
@@ -278,7 +278,7 @@ describe('the order', () => {
   });
 });
 
-describe('what does not come back', () => {
+describe('what undo cannot fully restore', () => {
   test('a Service whose cluster IP or node port has been reused is not written', async () => {
     const services = {
       ip: spec(field(3, '10.0.0.1')),
@@ -299,7 +299,7 @@ describe('what does not come back', () => {
     ]);
   });
 
-  test("a Service's node port is unknown to the allocator, and the plan says what to do", async () => {
+  test('a restored node port is unknown to the allocator, so the plan advises restarting kube-apiserver', async () => {
     const revision = put('services/specs/shop/web', spec(message(1, integer(5, 30080))));
     remove('services/specs/shop/web');
     expect((await plan(revision)).afterwards).toEqual([expect.stringContaining('restart one kube-apiserver')]);
@@ -337,7 +337,7 @@ describe('what does not come back', () => {
     }
   });
 
-  test('a prefix warns of a missing namespace and of owners outside the plan', async () => {
+  test('undo of a prefix warns of a missing namespace and of owners outside the plan', async () => {
     const revision = put('secrets/shop/a', ownedBy('elsewhere'));
     remove('secrets/shop/a');
     expect((await plan(revision, under('secrets/'))).warnings).toEqual([

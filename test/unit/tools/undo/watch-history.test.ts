@@ -4,7 +4,7 @@ import type { Connection } from '#tools/cli/client/connection.ts';
 import { watchHistory } from '#tools/cli/undo/watch-history.ts';
 import { ALL_KEYS } from '#tools/undo/history.ts';
 
-test('a search of the history ends if the member is silent', async () => {
+test('a history search times out and cancels its watch if the member sends nothing', async () => {
   const stream = Object.assign(new Duplex({ objectMode: true, read: () => {}, write: () => {} }), {
     cancel: vi.fn<() => void>(),
   });

@@ -2,7 +2,7 @@ import { createHash, createHmac, randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { SlicedSha256 } from '#adapters/backup/s3/hash.ts';
 
-test('is the same in slices, with a secret and without', async () => {
+test("SlicedSha256 matches Node's SHA-256 and HMAC", async () => {
   const bytes = randomBytes(1_500_000);
   const plain = new SlicedSha256();
   plain.update('text');

@@ -15,7 +15,7 @@ test('each scheme has its variable, and the lower-case name takes precedence', (
 });
 
 test.each(['socks5://p.example', 'http://user:SEC/RET@p.example', 'http://user:1/RET@p.example'])(
-  '%s is refused',
+  'the proxy URL %s is rejected',
   (url) => {
     expect(() => proxyFor('https', STORE, { HTTPS_PROXY: url })).toThrow(
       /^HTTPS_PROXY=\w+:\/\/(\*\*\*@)?p.example is not/,

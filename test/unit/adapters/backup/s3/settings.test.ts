@@ -4,8 +4,8 @@ import { readS3Settings, type S3Settings } from '#adapters/backup/s3/settings.ts
 const read = (url: string, environment: Record<string, string> = {}): S3Settings =>
   readS3Settings(new URL(url), environment);
 
-describe('where a bucket is', () => {
-  test('at Amazon, as the AWS configuration says', () => {
+describe('S3 settings', () => {
+  test('use AWS by default, with the bucket and prefix from the URL', () => {
     expect(read('s3://my-bucket/clusters/prod/')).toEqual({
       bucket: 'my-bucket',
       prefix: 'clusters/prod/',
@@ -19,7 +19,7 @@ describe('where a bucket is', () => {
     expect(read('s3://my-bucket/a%20b').prefix).toBe('a b/');
   });
 
-  test('elsewhere, as the URL says, or else the variables', () => {
+  test('take a custom endpoint from the URL, or else from the environment', () => {
     const environment = { AWS_ENDPOINT_URL: 'https://minio:9000', AWS_CA_BUNDLE: '/ca.crt' };
     const settings = read('s3://b/p', environment);
     expect(settings).toMatchObject({ endpoint: 'https://minio:9000', region: 'us-east-1', isPathStyle: true });
@@ -31,21 +31,21 @@ describe('where a bucket is', () => {
     });
   });
 
-  test('regions', () => {
+  test('take the region from the URL, then AWS_REGION, then AWS_DEFAULT_REGION', () => {
     expect(read('s3://b', { AWS_REGION: 'eu-west-1', AWS_DEFAULT_REGION: 'x' }).region).toBe('eu-west-1');
     expect(read('s3://b', { AWS_DEFAULT_REGION: 'eu-west-2' }).region).toBe('eu-west-2');
     expect(read('s3://b', { AWS_REGION: '' }).region).toBeUndefined();
     expect(read('s3://b?region=eu-west-3', { AWS_REGION: 'eu-west-1' }).region).toBe('eu-west-3');
   });
 
-  test('the form of addresses can be chosen', () => {
+  test('allow choosing path-style or virtual-hosted addressing', () => {
     const environment = { AWS_ENDPOINT_URL: 'https://oss.example.com' };
     expect(read('s3://b/p?addressing=virtual', environment).isPathStyle).toBe(false);
     expect(read('s3://b/p?addressing=path').isPathStyle).toBe(true);
     expect(() => read('s3://b/p?addressing=dns')).toThrow('addressing is path or virtual');
   });
 
-  test('what names no bucket', () => {
+  test('reject a URL without a valid bucket, and an invalid endpoint', () => {
     expect(() => read('s3:///prefix')).toThrow('s3://bucket/prefix');
     expect(() => read('s3://host:9000/bucket')).toThrow('s3://bucket/prefix');
     expect(() => read('s3://key:secret@bucket/x')).toThrow(/^s3:\/\/\*\*\*@bucket\/x: a bucket URL/);

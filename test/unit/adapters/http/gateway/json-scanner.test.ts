@@ -4,7 +4,7 @@ import { JsonScanner, JsonSyntaxError } from '#adapters/http/gateway/json-scanne
 
 const BYTES_MAX = 1024 * 1024;
 
-/** Every value of `text`, given in chunks; or the error. */
+/** Returns every value in `text`, which is fed in chunks, or the error. */
 function scan(text: Buffer, chunkBytes: number): string[] | Error {
   const scanner = new JsonScanner(BYTES_MAX);
   const values: string[] = [];
@@ -20,8 +20,8 @@ function scan(text: Buffer, chunkBytes: number): string[] | Error {
   }
 }
 
-describe('JSON as it comes', () => {
-  it('is cut into its values, wherever the chunks end', () => {
+describe('a streamed JSON input', () => {
+  it('is split into its values, wherever the chunks end', () => {
     const values = fc.array(
       fc.jsonValue().filter((value) => typeof value === 'object' && value !== null),
       { maxLength: 4 },
@@ -40,7 +40,7 @@ describe('JSON as it comes', () => {
     );
   });
 
-  it('is refused exactly where JSON.parse refuses it', () => {
+  it('is rejected exactly if JSON.parse rejects it', () => {
     const letters = fc.constantFrom(...Array.from('{}[]:,"\\ue10-.+ tfnrals\n\u0001'));
     fc.assert(
       fc.property(fc.array(letters, { maxLength: 12 }), (list) => {
@@ -59,7 +59,7 @@ describe('JSON as it comes', () => {
     );
   });
 
-  it('may hold any number of values, of which a number ends with what follows it', () => {
+  it('may hold several top-level values, including numbers without a separator', () => {
     expect(scan(Buffer.from('1 -2.5e3{}true"x"null[1]0'), 1)).toEqual([
       '1',
       '-2.5e3',

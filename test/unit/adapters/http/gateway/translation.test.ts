@@ -1,4 +1,4 @@
-/** Requests and answers against protobufjs, which knows the wire format by itself, and requests that are none. */
+/** Checks requests and responses against protobufjs, an independent codec, and checks invalid requests. */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeRequest, RequestError } from '#adapters/http/gateway/request-decoder.ts';
@@ -28,7 +28,7 @@ const keyValue = fc.record({
   version: int64,
   lease: int64,
 });
-const answers: Readonly<Record<string, fc.Arbitrary<Plain>>> = {
+const responses: Readonly<Record<string, fc.Arbitrary<Plain>>> = {
   'etcdserverpb.RangeResponse': fc.record({
     header,
     kvs: fc.array(keyValue, { maxLength: 4 }),
@@ -55,14 +55,14 @@ const answers: Readonly<Record<string, fc.Arbitrary<Plain>>> = {
   'etcdserverpb.AuthUserListResponse': fc.record({ users: fc.array(fc.string()) }),
 };
 
-describe('a response', () => {
-  it.each(Object.keys(answers))('%s says in JSON what it says on the wire', (name) => {
+describe('a gateway response', () => {
+  it.each(Object.keys(responses))('%s has the same content in JSON as in protobuf', (name) => {
     const type = messageType(name);
     fc.assert(
-      fc.property(answers[name] ?? fc.constant({}), (message) => {
+      fc.property(responses[name] ?? fc.constant({}), (message) => {
         const wire = encode(type, message);
         const json = printer.print(messageSchema(name), wire);
-        // Back by way of the requests' decoder: a response is a message like any other.
+        // Decoded with the request decoder, which handles any message.
         expect(decode(type, decodeRequest(messageSchema(name), Buffer.from(json)))).toEqual(decode(type, wire));
         const plain = JSON.parse(json) as { header?: { revision?: string }; kvs?: { value?: string }[] };
         const { header: given, kvs } = message as { header?: { revision: bigint }; kvs?: { value: Uint8Array }[] };
@@ -75,7 +75,7 @@ describe('a response', () => {
     );
   });
 
-  it('leaves out zeros, but tells empty messages and members of a list', () => {
+  it('omits zero values, but keeps empty messages and list items', () => {
     const type = messageType('etcdserverpb.AuthUserListResponse');
     const print = (message: Plain): string =>
       printer.print(messageSchema('etcdserverpb.AuthUserListResponse'), encode(type, message));
@@ -83,7 +83,7 @@ describe('a response', () => {
     expect(print({})).toBe('{}');
   });
 
-  it('in time slices is the same as at once', async () => {
+  it('is the same whether it is printed in time slices or at once', async () => {
     const name = 'etcdserverpb.RangeResponse';
     const kvs = Array.from({ length: 50 }, (_, i) => ({ key: `key${i}`, value: 'v', mod_revision: i }));
     const wire = encode(messageType(name), { kvs, count: 50n });
@@ -95,11 +95,11 @@ describe('a response', () => {
   });
 });
 
-describe('a request', () => {
+describe('a gateway request', () => {
   const parse = (name: string, json: string): Plain =>
     decode(messageType(name), decodeRequest(messageSchema(name), Buffer.from(json)));
 
-  it('takes integers in every spelling', () => {
+  it('accepts 64-bit integers as strings, numbers, decimals and exponents', () => {
     const limit = (text: string): unknown => parse('etcdserverpb.RangeRequest', `{"limit":${text}}`)['limit'];
     for (const text of ['"9007199254740993"', '9007199254740993', '9007199254740993.0', '900719925474099.3e1']) {
       expect(limit(text)).toBe(9007199254740993n);
@@ -124,7 +124,7 @@ describe('a request', () => {
     }
   });
 
-  it('never brings down what reads it', () => {
+  it('with randomly mutated JSON never crashes the decoder', () => {
     const seeds = [
       '{"compare":[{"target":"CREATE","key":"Zm9v","createRevision":"2"}],"success":[{"requestPut":{"key":"Zm9v","value":"eA==","lease":5}}]}',
       '{"success":[{"request_txn":{"failure":[{"request_range":{"key":"\\u0041A==","limit":1e2,"serializable":true}}]}}],"x":[{"a":null}]}',
@@ -176,7 +176,7 @@ describe('a request', () => {
     );
   });
 
-  it('may not nest without end', () => {
+  it('is rejected if its messages nest too deeply', () => {
     const nested = (depth: number): string =>
       depth === 0 ? '{}' : `{"success":[{"request_txn":${nested(depth - 1)}}]}`;
     expect(() => parse('etcdserverpb.TxnRequest', nested(200))).toThrow('exceeded max recursion depth');

@@ -19,7 +19,7 @@ import { newMessage } from '#core/raft/messages.ts';
 
 export const CLUSTER = 0xc1n;
 
-/** So short that a test sees every timeout. */
+/** Timeouts short enough for a test to reach them. */
 export const FAST: PeerTiming = {
   lookupMs: 5000,
   dialMs: 500,
@@ -44,7 +44,7 @@ export const PATIENT: PeerTiming = {
   responseMs: 10_000,
 };
 
-/** Keeps what it is told. */
+/** Records every call. */
 export class RecordingHandler implements PeerHandler {
   readonly received: Message[] = [];
   readonly unreachable: bigint[] = [];
@@ -175,7 +175,7 @@ export interface NodeOptions {
 
 const running = new Set<TestNode>();
 
-/** A transport that listens on a port of its own. */
+/** A transport that listens on its own port. */
 export class TestNode {
   readonly id: bigint;
   readonly handler = new RecordingHandler();
@@ -236,7 +236,7 @@ export function connect(a: TestNode, b: TestNode): void {
   b.transport.addPeer(a.id, [a.url]);
 }
 
-/** A message of each stream went each way. */
+/** Waits until both streams are up in both directions. */
 export async function settled(a: TestNode, b: TestNode): Promise<void> {
   await expectSoon(() => a.transport.activeSince(b.id) !== undefined && b.transport.activeSince(a.id) !== undefined);
   await sleep(30);
@@ -252,7 +252,7 @@ export async function expectSoon(condition: () => boolean, timeoutMs = 5000): Pr
 
 export { sleep };
 
-/** A heartbeat that carries `index` to tell it from others. */
+/** A heartbeat that is numbered by its commit index. */
 export function heartbeat(from: bigint, to: bigint, commit = 0): Message {
   return { ...newMessage(MessageType.MsgHeartbeat, to), from, term: 1, commit };
 }

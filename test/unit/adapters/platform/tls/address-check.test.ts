@@ -5,7 +5,7 @@ import { type Names, whyNotFrom } from '#adapters/platform/tls/address-check.ts'
 import { CertificateFolder } from '../../../../support/certificates.ts';
 
 const folder = new CertificateFolder();
-const authority = folder.authority('ours');
+const ca = folder.authority('ours');
 afterAll(() => folder.remove());
 
 const POD = 'quorate-1.quorate-peers.prod.svc.cluster.local';
@@ -16,7 +16,7 @@ const names: Names = {
 };
 
 async function rejection(hosts: readonly string[], address: string): Promise<string | undefined> {
-  const { cert } = await (await authority).issue('peer', { hosts });
+  const { cert } = await (await ca).issue('peer', { hosts });
   return whyNotFrom(new X509Certificate(cert), address, names);
 }
 

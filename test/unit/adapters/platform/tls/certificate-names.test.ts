@@ -4,9 +4,9 @@ import { hostMismatch } from '#adapters/platform/tls/certificate-names.ts';
 import { type Authority, CertificateFolder } from '../../../../support/certificates.ts';
 
 const folder = new CertificateFolder();
-let authority: Authority;
+let ca: Authority;
 beforeAll(async () => {
-  authority = await folder.authority('ours');
+  ca = await folder.authority('ours');
 });
 afterAll(() => folder.remove());
 
@@ -20,7 +20,10 @@ test.each([
   ],
   [['127.0.0.1'], 'c.example', 'x509: certificate is not valid for any names, but wanted to match c.example'],
   [['a.example'], '::1', "x509: cannot validate certificate for ::1 because it doesn't contain any IP SANs"],
-])('a certificate for %j and the host %s', async (hosts, host, expected) => {
-  const { cert } = await authority.issue('some', { hosts });
-  expect(hostMismatch(new X509Certificate(cert), host)).toBe(expected);
-});
+])(
+  'hostMismatch compares a certificate for %j with the host %s, and words errors as Go does',
+  async (hosts, host, expected) => {
+    const { cert } = await ca.issue('some', { hosts });
+    expect(hostMismatch(new X509Certificate(cert), host)).toBe(expected);
+  },
+);

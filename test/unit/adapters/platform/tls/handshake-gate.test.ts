@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { describe, expect, it } from 'vitest';
 import { HandshakeGate } from '#adapters/platform/tls/handshake-gate.ts';
 
-/** As much of a socket as the gate uses. */
+/** The parts of a socket that the gate uses. */
 class FakeSocket extends EventEmitter {
   readonly remoteAddress: string;
   destroyed = false;
@@ -55,49 +55,49 @@ function rig() {
   return { gate, begun, dropped, connect, over };
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-const turns = async (count: number): Promise<void> => {
-  for (let i = 0; i < count; i++) await turn();
+const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const iterations = async (count: number): Promise<void> => {
+  for (let i = 0; i < count; i++) await nextIteration();
 };
 
 describe('HandshakeGate', () => {
-  it('waits for the whole first record, and gives it back', async () => {
+  it('waits for the complete first TLS record, and then puts it back', async () => {
     const { begun, connect } = rig();
     const socket = connect('a');
     for (const byte of HELLO.subarray(0, -1)) socket.receive(Buffer.from([byte]));
-    await turns(3);
+    await iterations(3);
     expect(begun).toEqual([]);
     socket.receive(HELLO.subarray(-1));
-    await turns(3);
+    await iterations(3);
     expect(begun).toEqual([socket]);
     expect(socket.head?.equals(HELLO)).toBe(true);
   });
 
-  it('does not wait for more of what is no handshake, or of one that cannot be', async () => {
+  it('does not wait for more data if the input is not a handshake, or its record is oversized', async () => {
     const { begun, connect } = rig();
     const [http, huge] = [connect('a'), connect('b')];
     http.receive(Buffer.from('G'));
     huge.receive(Buffer.from([0x16, 3, 1, 0xff, 0xff]));
-    await turns(3);
+    await iterations(3);
     expect(begun).toEqual([http, huge]);
   });
 
-  it('lets addresses take turns', async () => {
+  it('starts handshakes round-robin by client address', async () => {
     const { begun, connect, over } = rig();
     const many = Array.from({ length: 1500 }, () => connect('many'));
     for (const socket of many) socket.receive(HELLO);
     const one = connect('one');
     one.receive(HELLO);
-    await turns(500);
+    await iterations(500);
     expect(begun.length).toBeLessThanOrEqual(1024);
     expect(begun.indexOf(one)).toBeGreaterThanOrEqual(0);
     expect(begun.indexOf(one)).toBeLessThan(3);
     for (const socket of begun.slice()) over(socket);
-    await turns(500);
+    await iterations(500);
     expect(begun.length).toBeGreaterThan(1024);
   });
 
-  it('drops the oldest of the address with the most when too many wait', async () => {
+  it('drops the oldest connection of the busiest address when the queue is full', async () => {
     const { begun, dropped, connect } = rig();
     const one = connect('one');
     one.receive(HELLO);
@@ -109,11 +109,11 @@ describe('HandshakeGate', () => {
     expect(dropped.length).toBe(8201 - 8192);
     expect(dropped.every(([socket, reason]) => socket !== one && reason === 'too many handshakes')).toBe(true);
     expect(dropped[0]?.[0]).toBe(many[0]);
-    await turns(5);
+    await iterations(5);
     expect(begun).toContain(one);
   });
 
-  it('drops the oldest that says nothing when there are too many of them', () => {
+  it('drops the oldest silent connection when there are too many', () => {
     const { gate, dropped, connect } = rig();
     const silent = Array.from({ length: 9000 }, () => connect('a'));
     expect(gate.size).toBe(8192);
@@ -127,7 +127,7 @@ describe('HandshakeGate', () => {
     const counts: number[] = [];
     for (let i = 0; i < 20; i++) {
       connect('a').receive(HELLO);
-      await turn();
+      await nextIteration();
       counts.push(begun.length);
     }
     expect(counts[10]).toBe(0);
@@ -139,18 +139,18 @@ describe('HandshakeGate', () => {
     const socket = connect('a');
     socket.receive(HELLO);
     socket.receive(Buffer.alloc(40_000));
-    await turns(3);
+    await iterations(3);
     expect([begun, dropped]).toEqual([[], [[socket, 'too much data before the handshake']]]);
   });
 
-  it('forgets connections that break, before and after their turn', async () => {
+  it('removes connections that break, before or after their first record', async () => {
     const { gate, dropped, connect } = rig();
     const [early, late] = [connect('a'), connect('b')];
     early.emit('error', new Error('read ECONNRESET'));
     expect(dropped.map(([, reason]) => reason)).toEqual(['read ECONNRESET']);
     late.receive(HELLO);
     late.destroyed = true;
-    await turns(3);
+    await iterations(3);
     expect(gate.size).toBe(0);
   });
 });

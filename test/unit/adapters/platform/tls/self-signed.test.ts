@@ -23,7 +23,7 @@ function read(folder: string): X509Certificate {
   return new X509Certificate(readFileSync(filesIn(folder).certificate.path));
 }
 
-test('is for the hosts, for so many years, and has its key with it', async () => {
+test('a self-signed certificate has the given hosts and validity, and a matching key', async () => {
   const wanted = { hosts: ['127.0.0.1', '::1', 'localhost', 'localhost'], validityYears: 2, isForDialing: false };
   const { isNew, validTo } = await ensureSelfSigned(filesIn('a/b'), wanted, NOW);
   const certificate = read('a/b');
@@ -37,7 +37,7 @@ test('is for the hosts, for so many years, and has its key with it', async () =>
   expect(statSync(filesIn('a/b').key.path).mode & 0o777).toBe(0o600);
 });
 
-test('of an earlier start stays, unless it has expired', async () => {
+test('an existing self-signed certificate is kept until it expires', async () => {
   const wanted = { hosts: ['127.0.0.1'], validityYears: 1, isForDialing: true };
   await ensureSelfSigned(filesIn('c'), wanted, NOW);
   const first = read('c');
@@ -56,7 +56,7 @@ test.each<[string, (files: ReturnType<typeof filesIn>) => void]>([
   ['a truncated key', ({ key }) => truncateSync(key.path, 100)],
   ['a certificate of zeros', ({ certificate }) => writeFileSync(certificate.path, Buffer.alloc(600))],
   ['the key of another pair', ({ key }) => writeFileSync(key.path, readFileSync(filesIn('other').key.path))],
-])('is replaced when a crash has left %s', async (name, damage) => {
+])('a self-signed certificate is replaced if a crash has left %s', async (name, damage) => {
   const wanted = { hosts: ['127.0.0.1'], validityYears: 1, isForDialing: true };
   for (const folder of [name, 'other']) await ensureSelfSigned(filesIn(folder), wanted, NOW);
   damage(filesIn(name));
@@ -64,7 +64,7 @@ test.each<[string, (files: ReturnType<typeof filesIn>) => void]>([
   expect(read(name).checkPrivateKey(createPrivateKey(readFileSync(filesIn(name).key.path)))).toBe(true);
 });
 
-test('names a link-local address without its zone', async () => {
+test('a self-signed certificate names a link-local address without its zone', async () => {
   await ensureSelfSigned(filesIn('zone'), { hosts: ['fe80::1%eth0'], validityYears: 1, isForDialing: true }, NOW);
   expect(read('zone').subjectAltName).toBe('IP Address:FE80:0:0:0:0:0:0:1');
 });

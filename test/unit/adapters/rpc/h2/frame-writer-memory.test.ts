@@ -1,4 +1,4 @@
-/** What frames are written into serves again, also where a socket takes it a little later, as over TLS. */
+/** Frame buffers are reused, even if a socket consumes them later, as over TLS. */
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { BLOCK_BYTES, FramedBlock } from '#core/base/framed-block.ts';
@@ -8,7 +8,7 @@ import { FrameWriter } from '#adapters/rpc/h2/frame-writer.ts';
 import { Outbound } from '#adapters/rpc/h2/outbound.ts';
 import { BufferList } from '#adapters/rpc/transport.ts';
 
-/** Has taken what it was given when the loop comes round again. */
+/** Consumes its input in the next event-loop iteration. */
 class LateSocket {
   writableLength = 0;
   readonly buffers = new Set<ArrayBufferLike>();
@@ -24,7 +24,7 @@ class LateSocket {
   uncork(): void {}
 }
 
-test('of a socket that takes its bytes later', () => {
+test('frame buffers are reused with a socket that consumes its bytes later', () => {
   const socket = new LateSocket();
   const writer = new FrameWriter();
   for (let i = 0; i < 1000; i++) {
@@ -35,7 +35,7 @@ test('of a socket that takes its bytes later', () => {
   expect(socket.buffers.size).toBeLessThan(5);
 });
 
-test('nothing is given back that the socket still holds', () => {
+test('a buffer is not reused while the socket still holds it', () => {
   const socket = new LateSocket();
   const writer = new FrameWriter();
   for (let i = 0; i < 100; i++) {
@@ -46,7 +46,7 @@ test('nothing is given back that the socket still holds', () => {
   for (const buffer of socket.buffers) expect(buffer.byteLength).toBeGreaterThan(0);
 });
 
-/** Looks at what it was given only when its client reads, as the system does. */
+/** Reads its input only when the client reads, as the kernel does. */
 class SlowSocket extends LateSocket {
   readonly #waiting: Uint8Array[] = [];
   readonly #read: Buffer[] = [];
@@ -72,7 +72,7 @@ class SlowSocket extends LateSocket {
   }
 }
 
-test('a shared response is complete for clients at any pace, and is freed when the last one has it', () => {
+test('a shared response reaches clients of any speed intact, and is freed after the last one', () => {
   for (let seed = 1; seed <= 50; seed++) {
     const random = new SeededRandom(seed);
     const segments = Array.from({ length: 6 }, () =>

@@ -87,7 +87,7 @@ describe('HPACK decoder: examples of RFC 7541, appendix C', () => {
 });
 
 describe('HPACK decoder', () => {
-  it('remembers a block only as long as the table means the same by it', () => {
+  it('uses a cached header block only while the dynamic table is unchanged', () => {
     const decoder = new HpackDecoder();
     const add = (value: string): Buffer =>
       Buffer.concat([hex('4001 78'), Buffer.from([value.length]), Buffer.from(value)]);
@@ -101,7 +101,7 @@ describe('HPACK decoder', () => {
     expect(() => decode(decoder, newest)).toThrow(ConnectionError);
   });
 
-  it('throws nothing but compression errors on random bytes, however they begin', () => {
+  it('throws only compression errors for random bytes', () => {
     const random = new SeededRandom(11);
     let refused = 0;
     for (let round = 0; round < 3000; round++) {
@@ -121,7 +121,7 @@ describe('HPACK decoder', () => {
     expect(refused).toBeGreaterThan(100);
   });
 
-  it('drops a list that is too large, but keeps the table in step', () => {
+  it('drops an oversized header list, but keeps the dynamic table in sync', () => {
     const decoder = new HpackDecoder();
     const value = 'v'.repeat(4000);
     const entry = Buffer.concat([hex('4001 78 7f a1 1e'), Buffer.from(value)]);
@@ -156,7 +156,7 @@ describe('Huffman', () => {
 });
 
 describe('ResponseEncoder', () => {
-  /** A client's view of a series of blocks. */
+  /** Decodes a series of blocks as a client would. */
   function client(): { take: (encoder: ResponseEncoder, length: number) => RequestHeaders; bytes: number[] } {
     const decoder = new HpackDecoder();
     const bytes: number[] = [];
@@ -197,7 +197,7 @@ describe('ResponseEncoder', () => {
     expect(bytes.at(-4)).toBe(isSmall ? 15 : 1);
   });
 
-  it('follows a client that takes its table away', () => {
+  it('adapts when a client shrinks its table to zero', () => {
     const encoder = new ResponseEncoder();
     const { take } = client();
     take(encoder, encoder.headers());
@@ -209,7 +209,7 @@ describe('ResponseEncoder', () => {
     expect(take(encoder, encoder.headers()).get('content-type')).toBe('application/grpc');
   });
 
-  it('percent-encodes what gRPC wants percent-encoded', () => {
+  it('percent-encodes and truncates grpc-message', () => {
     expect(percentEncode('plain text, with: "marks" ~')).toBe('plain text, with: "marks" ~');
     expect(percentEncode('100% ü\n')).toBe('100%25 %C3%BC%0A');
     expect(percentEncode('日本')).toBe('%E6%97%A5%E6%9C%AC');

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { StreamTable } from '#adapters/rpc/h2/stream-table.ts';
 
-it('StreamTable holds what a Map would hold, with streams of all ages', () => {
+it('StreamTable agrees with a Map for streams of any lifetime', () => {
   const random = new SeededRandom(17);
   const table = new StreamTable<{ id: number }>();
   const model = new Map<number, { id: number }>();

@@ -3,7 +3,7 @@ import { WriteScheduler } from '#adapters/rpc/h2/write-scheduler.ts';
 import { WRITE_CHUNK_BYTES, SocketCapacity } from '#adapters/rpc/h2/socket-capacity.ts';
 import { FakeClock } from '../fake-clock.ts';
 
-/** A chunk takes a millisecond. It is noted under its sender's name, in capitals where it may be large. */
+/** A chunk takes 1 ms. It is recorded under its sender's name, in capitals if it may be large. */
 function setUp(held = { isFull: false }) {
   const clock = new FakeClock();
   const scheduler = new WriteScheduler(clock, held);
@@ -31,7 +31,7 @@ function setUp(held = { isFull: false }) {
 }
 
 describe('WriteScheduler', () => {
-  it('lets long responses take turns until all are sent', async () => {
+  it('sends long responses round-robin until all are complete', async () => {
     const { add, iterate } = setUp();
     add('a', 3);
     add('b', 1);
@@ -49,7 +49,7 @@ describe('WriteScheduler', () => {
     expect(await iterate()).toBe('A');
   });
 
-  it('lets nobody look like a client that does not read while memory is short', async () => {
+  it('serves every connection in each iteration while memory is short, so that none looks stalled', async () => {
     const { add, iterate } = setUp({ isFull: true });
     for (const name of 'abcdef') add(name, 2);
     expect(await iterate()).toBe('a b c d e f');
@@ -67,7 +67,7 @@ describe('WriteScheduler', () => {
 });
 
 describe('SocketCapacity', () => {
-  it('has large chunks only for as long as a client reads fast', () => {
+  it('allows large chunks only while the client reads fast', () => {
     const clock = new FakeClock();
     const capacity = new SocketCapacity(clock, false);
     const send = (chunks: number, ms: number): number => {
@@ -84,7 +84,7 @@ describe('SocketCapacity', () => {
     expect(send(1, 200)).toBe(WRITE_CHUNK_BYTES);
   });
 
-  it('reports what a socket holds beyond a usual chunk', () => {
+  it('reports changes in the bytes that a socket buffers beyond one chunk', () => {
     const capacity = new SocketCapacity(new FakeClock(), false);
     const changes = [100, WRITE_CHUNK_BYTES + 70, WRITE_CHUNK_BYTES + 20, 0].map((bytes) => capacity.note(0, bytes));
     expect(changes).toEqual([0, 70, -50, -20]);

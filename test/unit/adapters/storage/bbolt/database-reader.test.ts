@@ -1,4 +1,4 @@
-/** The reader of etcd's database files: what a member sends must not be able to hang, crash or fill this one. */
+/** The bbolt reader must not hang, crash or exhaust memory on any file that a peer sends. */
 import { describe, expect, test } from 'vitest';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { SeededRandom } from '#core/base/random.ts';
@@ -31,7 +31,7 @@ function databaseOf(buckets: ReadonlyMap<string, Rows>): Uint8Array {
   return files.bytesOf('/db');
 }
 
-/** Everything in it. Gives up where there is more than a file of this size can hold. */
+/** Reads all rows. Throws if there are more than a file of this size can hold. */
 function contents(bytes: Uint8Array): Map<string, [string, Uint8Array][]> {
   const reader = new DatabaseReader(fileOf(bytes));
   const found = new Map<string, [string, Uint8Array][]>();
@@ -47,7 +47,7 @@ function contents(bytes: Uint8Array): Map<string, [string, Uint8Array][]> {
   return found;
 }
 
-/** Whether it reads. Anything thrown but a DatabaseError fails the test. */
+/** Whether the file can be read. Any exception but DatabaseError fails the test. */
 function reads(bytes: Uint8Array, label: string): boolean {
   try {
     contents(bytes);
@@ -74,8 +74,8 @@ const small = databaseOf(
   ]),
 );
 
-describe('a whole database', () => {
-  test('reads as it was written: empty buckets, branches, values over many pages', () => {
+describe('an intact bbolt file', () => {
+  test('round-trips with empty buckets, branch pages and multi-page values', () => {
     const found = contents(small);
     expect([...found.keys()]).toEqual(['empty', 'key', 'large', 'meta']);
     expect(found.get('empty')).toEqual([]);
@@ -83,7 +83,7 @@ describe('a whole database', () => {
     expect(found.get('large')).toEqual(numbered(3, 9000));
   });
 
-  test('reads by the other meta when one is damaged', () => {
+  test('is read through the other meta page if one is damaged', () => {
     for (const page of [0, 1]) {
       const bytes = small.slice();
       bytes.fill(0xff, page * PAGE_BYTES, (page + 1) * PAGE_BYTES);
@@ -92,14 +92,14 @@ describe('a whole database', () => {
   });
 });
 
-describe('a damaged database', () => {
-  test('cut short anywhere', () => {
+describe('a damaged bbolt file', () => {
+  test('is rejected if it is truncated anywhere', () => {
     for (let length = 0; length < small.length; length += 509) {
       expect(reads(small.slice(0, length), `cut to ${length}`), `cut to ${length}`).toBe(false);
     }
   });
 
-  test('bytes changed at random, mostly where lengths and page numbers are', () => {
+  test('with random changes to lengths and page numbers either reads or throws DatabaseError', () => {
     let refused = 0;
     for (let seed = 0; seed < 1500; seed++) {
       const random = new SeededRandom(seed);
@@ -114,7 +114,7 @@ describe('a damaged database', () => {
     expect(refused).toBeGreaterThan(300);
   });
 
-  test('random bytes behind whole metas', () => {
+  test('is rejected if random bytes follow valid meta pages', () => {
     for (let seed = 0; seed < 200; seed++) {
       const random = new SeededRandom(seed);
       const bytes = small.slice();
@@ -125,8 +125,8 @@ describe('a damaged database', () => {
 
   test.each([
     ['itself', () => 3],
-    ['the one after it', (page: number) => page + 1],
-  ])('branches full of %s have an end', (_, childOf) => {
+    ['the next page', (page: number) => page + 1],
+  ])('does not hang the reader if each branch page points only to %s', (_, childOf) => {
     const pages = 40;
     const bytes = new Uint8Array(pages * PAGE_BYTES);
     const meta = { rootPage: 3, freelistPage: 2, highWater: pages };
@@ -141,7 +141,7 @@ describe('a damaged database', () => {
     expect(reads(bytes, 'a tree without an end')).toBe(false);
   });
 
-  test('a page that claims to go on beyond the file takes no memory', () => {
+  test('allocates no memory for a page that claims to extend beyond the file', () => {
     const bytes = small.slice();
     const meta = { freelistPage: 2, highWater: 2 ** 40 };
     const root = bytes.length / PAGE_BYTES - 1;
@@ -150,7 +150,7 @@ describe('a damaged database', () => {
     expect(reads(bytes, 'overflow')).toBe(false);
   });
 
-  test('a page size that no database has', () => {
+  test('is rejected if its page size is invalid', () => {
     for (const pageBytes of [0, 1, 1000, 2 ** 31]) {
       const bytes = small.slice();
       for (const id of [0, 1]) {
@@ -162,7 +162,7 @@ describe('a damaged database', () => {
   });
 });
 
-/** A meta page that is whole, but for its statement about pages. */
+/** A meta page with a valid checksum and the given page size. */
 function withPageBytes(page: Uint8Array, pageBytes: number): Uint8Array {
   const out = page.slice();
   const view = new DataView(out.buffer);

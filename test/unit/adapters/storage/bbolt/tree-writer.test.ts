@@ -39,14 +39,14 @@ function writeTree(rows: number): { pages: Map<number, Uint8Array>; root: number
 }
 
 /** How many pages are reached from `page`; fails for a branch with one child. */
-function reached(pages: Map<number, Uint8Array>, page: number): number {
+function reachablePages(pages: Map<number, Uint8Array>, page: number): number {
   const bytes = pages.get(page) as Uint8Array;
   const view = new DataView(bytes.buffer);
   if (view.getUint16(8, true) !== PAGE_BRANCH) return 1;
   const children = view.getUint16(10, true);
   expect(children).toBeGreaterThan(1);
   let count = 1;
-  for (let i = 0; i < children; i++) count += reached(pages, Number(view.getBigUint64(16 + 16 * i + 8, true)));
+  for (let i = 0; i < children; i++) count += reachablePages(pages, Number(view.getBigUint64(16 + 16 * i + 8, true)));
   return count;
 }
 
@@ -54,11 +54,11 @@ test('every page is part of the tree, and no branch has a single child, whatever
   expect(writeTree(0)).toEqual({ pages: new Map(), root: undefined });
   for (let rows = 1; rows <= 70; rows++) {
     const { pages, root } = writeTree(rows);
-    expect(reached(pages, root as number)).toBe(pages.size);
+    expect(reachablePages(pages, root as number)).toBe(pages.size);
   }
 });
 
-test.each([1, 2, 3, 5, 8, 33, 500])('a database of %i rows reads back, with etcd too', (rows) => {
+test.each([1, 2, 3, 5, 8, 33, 500])('a database of %i rows can be read back, also by etcdutl', (rows) => {
   const dir = mkdtempSync(join(tmpdir(), 'tree-writer-'));
   try {
     const path = join(dir, 'db');

@@ -16,7 +16,7 @@ function open(file: MemoryBackend): StoredBackend {
   return withSmallJournal(Object.assign(file, { replaceBy: () => {} }), 2000, 256);
 }
 
-/** Has several blocks per table, long values, and rows in the journal. */
+/** A database with several blocks per table, long values, and rows in the journal. */
 async function filled(): Promise<MemoryBackend> {
   const file = new MemoryBackend();
   const database = open(file);
@@ -117,7 +117,7 @@ test('a missing, zeroed, truncated or misplaced block or journal row is detected
   }
 });
 
-test('rewriting a block gives its damaged value no valid checksum', async () => {
+test('rewriting a block does not give a damaged value a valid checksum', async () => {
   const file = await filled();
   const { key, value } = storedRows(file).find((row) => row.table === 'rev')!;
   await commit(file, (batch) => batch.put('rev', key, value.with(-1, 0xff)));
@@ -126,7 +126,7 @@ test('rewriting a block gives its damaged value no valid checksum', async () => 
   withView(database, (view) => expect(() => view.get('rev', KEYS[0]!)).toThrow('a value has a wrong checksum'));
 });
 
-test('a view keeps its rows when the cache of a later commit takes over the memory', async () => {
+test('a view still reads its own rows after a later commit has reused the block cache', async () => {
   const [file, cache] = [await filled(), new BlockCache()];
   const earlier = new BlockView(file.view(), undefined, undefined, cache);
   const before = readCached(earlier);

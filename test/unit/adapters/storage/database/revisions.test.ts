@@ -8,7 +8,7 @@ import { encodeRevision } from '#core/mvcc/revision.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { commit, withView } from '../../../../conformance/backend/support.ts';
 
-test('rows of any order are all there, after a restart in between too', async () => {
+test('revision rows written in any order are all stored, also across restarts', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
   const path = join(dir, 'data.mdb');
   const random = new SeededRandom(7);
@@ -18,7 +18,7 @@ test('rows of any order are all there, after a restart in between too', async ()
   for (let round = 0; round < 300; round++) {
     await commit(backend, (batch) => {
       for (let i = random.below(20); i > 0; i--) {
-        // The newest may go, as after a compaction: then lower ones come last.
+        // The newest rows may be deleted, as by a compaction. Lower ones are then last.
         const revision = random.below(4) === 0 ? 1 + random.below(newest + 1) : ++newest;
         const isDeleted = random.below(6) === 0;
         if (isDeleted) batch.delete('rev', encodeRevision(revision, 0));
@@ -44,7 +44,7 @@ test('rows of any order are all there, after a restart in between too', async ()
   rmSync(dir, { recursive: true });
 });
 
-test('each is found, whatever was read before it', async () => {
+test('every revision row is found, in any order of reads', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
   const backend = openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
   const random = new SeededRandom(8);
@@ -64,7 +64,7 @@ test('each is found, whatever was read before it', async () => {
     const cursor = view.cursor('rev');
     let [main, sub] = [1, 0];
     for (let read = 0; read < 20_000; read++) {
-      // Mostly the next one, as where objects are listed that were written one after the other.
+      // Mostly the next row, as in a list of objects that were written consecutively.
       if (random.below(8) === 0) [main, sub] = [random.below(402), random.below(3)];
       else if (random.below(3) === 0) sub++;
       else [main, sub] = [main + 1, 0];
@@ -80,7 +80,7 @@ test('each is found, whatever was read before it', async () => {
   rmSync(dir, { recursive: true });
 });
 
-test('new revisions leave no free space between them', async () => {
+test('appended revisions are packed densely', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
   const backend = openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
   const [rows, valueBytes] = [20_000, 300];

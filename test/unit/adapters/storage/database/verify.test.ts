@@ -57,12 +57,12 @@ const somePages = (): Page[] =>
     (page, at) => at % 7 === 0 || page === pages.find(({ table, kind }) => table === page.table && kind === page.kind),
   );
 
-test('an intact file has no finding', () => {
+test('verification finds nothing in an intact file', () => {
   expect(pages.length).toBeGreaterThan(100);
   expect(findingAfter(() => {})).toBeUndefined();
 });
 
-test('a zeroed page is found, and the revisions count as sound only if it is not theirs', () => {
+test('verification finds a zeroed page, and reports the revisions as sound only if it is an index page', () => {
   for (const { offset, table, kind } of somePages()) {
     const isIndex = ['cur', 'hist', 'runs', 'leaseKeys'].includes(table);
     const expected = table === '' || table === 'journal' ? { file: 'database' } : { areRevisionsSound: isIndex };
@@ -73,7 +73,7 @@ test('a zeroed page is found, and the revisions count as sound only if it is not
   }
 });
 
-test('a flipped bit in a block is found', () => {
+test('verification finds a flipped bit in a block', () => {
   const random = new SeededRandom(2);
   for (const { offset, length, table } of somePages().filter(({ kind, table }) => kind === 'value' && table !== '')) {
     const at = offset + 24 + random.below(length - 24);
@@ -96,7 +96,7 @@ test('no flipped bit in the structure makes the verification throw or hang', () 
   expect(findings.filter((finding) => finding !== undefined).length).toBeGreaterThan(50);
 });
 
-test('a write that never reached the disk is found', () => {
+test('verification finds a write that never reached the disk', () => {
   let tried = 0;
   for (const { offset, length, bytes, table, kind } of pages.filter((page) => !page.kind.endsWith('meta'))) {
     const stale = earlier
@@ -112,7 +112,7 @@ test('a write that never reached the disk is found', () => {
   expect(tried).toBeGreaterThan(20);
 });
 
-test('an older version of a block is found, even with the right bounds and page number', () => {
+test('verification finds an older version of a block, even with the right bounds and page number', () => {
   const current = pages.find(({ table }) => table === 'lease') as Page;
   const older = lmdbPagesOf(earlier.at(-1) as Buffer).find(({ table }) => table === 'lease') as Page;
   expect(findingAfter((path) => overwrite(path, current.offset + 24, older.bytes.subarray(24)))).toMatchObject({
@@ -126,7 +126,7 @@ function lmdbPagesOf(file: Buffer): Page[] {
   return lmdbPages(path);
 }
 
-test('a page that was written to the wrong place is found', () => {
+test('verification finds a page that was written at the wrong offset', () => {
   const random = new SeededRandom(4);
   for (const { offset, table, kind } of somePages()) {
     const other = pages.filter((page) => page.offset !== offset && !page.kind.endsWith('meta'));
@@ -139,7 +139,7 @@ test('a page that was written to the wrong place is found', () => {
 });
 
 test.each<Table>(['cur', 'hist', 'runs', 'leaseKeys'])(
-  'a wrong row in %s is found, although its checksums are valid',
+  'verification finds a wrong row in %s, although its checksums are valid',
   async (table) => {
     copyFileSync(intact, copy);
     const database = openSmallDatabase(copy);

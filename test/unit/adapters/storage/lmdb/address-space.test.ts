@@ -6,7 +6,7 @@ import { mapSizeBytes } from '#adapters/storage/lmdb/address-space.ts';
 const GIB = 1024 ** 3;
 const SOURCE = join(import.meta.dirname, '../../../../../src/adapters/storage/lmdb/address-space.ts');
 
-test('is what the variable says, or 64 GiB', () => {
+test('the map size is QUORATE_MAP_GIB, or 64 GiB by default', () => {
   expect(mapSizeBytes({})).toBe(64 * GIB);
   expect(mapSizeBytes({ QUORATE_MAP_GIB: '8' })).toBe(8 * GIB);
   for (const bad of ['0', '1.5', '8G', '']) {
@@ -14,7 +14,7 @@ test('is what the variable says, or 64 GiB', () => {
   }
 });
 
-test('is smaller where the process may have less', () => {
+test('the map size is reduced under an address space limit', () => {
   const script = `import { mapSizeBytes } from ${JSON.stringify(SOURCE)}; console.log(mapSizeBytes({}));`;
   const limited = `ulimit -v ${50 * 1024 * 1024} && exec "$0" --input-type=module -e "$1"`;
   const { stdout, stderr } = spawnSync('bash', ['-c', limited, process.execPath, script], { encoding: 'utf8' });

@@ -1,7 +1,6 @@
 /**
- * Commits 200 rows of 1 kB at a time to the file given, so many times, and writes a line before and after each commit. After the
- * first that the disk does not take, it writes by how much the file is longer, tries once more, and then with less; in the end it writes how
- * many rows are there.
+ * Makes the given number of commits of 200 rows of 1 kB, and prints a line before and after each. After the first
+ * failure, it prints the file's growth, retries, and then tries a smaller commit. Finally it prints the row count.
  */
 import { writeSync } from 'node:fs';
 import { NoSpaceError, WriteBatch } from '#core/mvcc/backend.ts';

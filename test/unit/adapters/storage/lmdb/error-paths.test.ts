@@ -50,25 +50,29 @@ function isRefused(): boolean {
   }
 }
 
-test.each([0, 1])('each bit of meta page %i is harmless, or a repair finds it', { timeout: 120_000 }, async (page) => {
-  for (let bit = 0; bit < 8 * META_BYTES; bit++) {
-    const where = `byte ${bit >> 3}, bit ${bit & 7}`;
-    rmSync(path);
-    writeFileSync(path, intact);
-    flipBit(path, page * PAGE_BYTES + (bit >> 3), bit & 7);
-    if (isRefused() && !restoreMetaPage(path)) {
-      expect(auditPages(path).faults, where).not.toEqual([]);
-      continue;
+test.each([0, 1])(
+  'a flip of any bit in meta page %i is either harmless or detected',
+  { timeout: 120_000 },
+  async (page) => {
+    for (let bit = 0; bit < 8 * META_BYTES; bit++) {
+      const where = `byte ${bit >> 3}, bit ${bit & 7}`;
+      rmSync(path);
+      writeFileSync(path, intact);
+      flipBit(path, page * PAGE_BYTES + (bit >> 3), bit & 7);
+      if (isRefused() && !restoreMetaPage(path)) {
+        expect(auditPages(path).faults, where).not.toEqual([]);
+        continue;
+      }
+      const backend = open();
+      await fill(backend, 'c');
+      withView(backend, (view) => expect(view.get('rev', Buffer.from('b7')), where).toHaveLength(500));
+      backend.close();
+      expect(auditPages(path), where).toMatchObject({ faults: [], leaked: 0 });
     }
-    const backend = open();
-    await fill(backend, 'c');
-    withView(backend, (view) => expect(view.get('rev', Buffer.from('b7')), where).toHaveLength(500));
-    backend.close();
-    expect(auditPages(path), where).toMatchObject({ faults: [], leaked: 0 });
-  }
-});
+  },
+);
 
-test('damage that a commit meets is reported as damage', async () => {
+test('a commit that hits a damaged page throws DamagedDataError', async () => {
   for (const { table, kind, offset } of lmdbPages(path))
     if (table === 'rev' && kind === 'leaf') zeroBlock(path, offset);
   const backend = open();

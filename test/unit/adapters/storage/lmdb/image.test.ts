@@ -1,4 +1,4 @@
-/** The data file as one commit left it, read while others follow. */
+/** An image is the data file as of one commit, and is read while later commits run. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -32,14 +32,14 @@ async function change(backend: LmdbBackend, random: SeededRandom): Promise<void>
   });
 }
 
-function save(image: BackendImage, path: string, from: number, whole: Uint8Array): void {
-  const piece = new Uint8Array(Math.min(10_000, image.sizeBytes - from));
-  image.read(piece, from);
-  whole.set(piece, from);
-  if (from + piece.length === image.sizeBytes) writeFileSync(path, whole);
+function save(image: BackendImage, path: string, from: number, contents: Uint8Array): void {
+  const chunk = new Uint8Array(Math.min(10_000, image.sizeBytes - from));
+  image.read(chunk, from);
+  contents.set(chunk, from);
+  if (from + chunk.length === image.sizeBytes) writeFileSync(path, contents);
 }
 
-test('is the database of that commit, and goes on as one of its own', async () => {
+test('an image holds the data of its commit despite later commits, and opens as a database of its own', async () => {
   const backend = openLmdbBackend({ path: join(dir, 'data.mdb'), noSync: true });
   const random = new SeededRandom(3);
   for (let i = 0; i < 100; i++) await change(backend, random);
@@ -48,12 +48,12 @@ test('is the database of that commit, and goes on as one of its own', async () =
     const expected = rowsOf(image.view);
     expect(withView(backend, rowsOf)).toEqual(expected);
     const path = join(dir, `copy${round}.mdb`);
-    const whole = new Uint8Array(image.sizeBytes);
+    const contents = new Uint8Array(image.sizeBytes);
     for (let from = 0; from < image.sizeBytes; from += 10_000) {
-      // Pages that the image does not need are written to meanwhile, and even the whole file is replaced.
+      // Meanwhile, pages outside the image are overwritten, and even the entire file is replaced.
       if (from % 50_000 === 0) await change(backend, random);
       if (from === 100_000) await new Promise<void>((resolve) => backend.defragment(() => resolve()));
-      save(image, path, from, whole);
+      save(image, path, from, contents);
     }
     image.close();
 

@@ -20,31 +20,31 @@ function setUp() {
     return bytes.length;
   };
   const values = new LargeValues(file);
-  const isRight = (page: number, length: number): boolean => {
+  const readsCorrectly = (page: number, length: number): boolean => {
     let lent = Buffer.alloc(0);
     values.visit(page, length, { take: (bytes, start, end) => void (lent = Buffer.from(bytes.subarray(start, end))) });
     return lent.equals(content.subarray(page * PAGE_BYTES + LARGE_VALUE_START).subarray(0, length));
   };
-  return { random, reads, isRight };
+  return { random, reads, readsCorrectly };
 }
 
-test('values of any length are whole, wherever the one before lay', () => {
-  const { random, isRight } = setUp();
+test('large values of any length are read correctly, in any order', () => {
+  const { random, readsCorrectly } = setUp();
   for (let i = 0, page = 0; i < 3000; i++) {
     page = Math.abs(page + random.below(9) - 2) % 300;
-    expect(isRight(page, 2000 + random.below(i % 50 === 0 ? 300_000 : 9000))).toBe(true);
+    expect(readsCorrectly(page, 2000 + random.below(i % 50 === 0 ? 300_000 : 9000))).toBe(true);
   }
 });
 
-test('neighbours share reads, up to the end of the file and no further', () => {
-  const { reads, isRight } = setUp();
-  for (let page = 2; page < PAGES; page += 2) expect(isRight(page, 5000)).toBe(true);
+test('adjacent large values share read-ahead, which stops at the end of the file', () => {
+  const { reads, readsCorrectly } = setUp();
+  for (let page = 2; page < PAGES; page += 2) expect(readsCorrectly(page, 5000)).toBe(true);
   expect(reads.length).toBeLessThan(25);
-  expect(() => isRight(PAGES - 1, 5000)).toThrow('cut short');
+  expect(() => readsCorrectly(PAGES - 1, 5000)).toThrow('cut short');
 });
 
-test('nothing is read ahead for values that lie apart', () => {
-  const { reads, isRight } = setUp();
-  for (const page of [100, 50, 60, 300]) isRight(page, 5000);
+test('there is no read-ahead for scattered large values', () => {
+  const { reads, readsCorrectly } = setUp();
+  for (const page of [100, 50, 60, 300]) readsCorrectly(page, 5000);
   expect(new Set(reads)).toEqual(new Set([LARGE_VALUE_START + 5000]));
 });

@@ -1,4 +1,4 @@
-/** What openLmdbBackend makes of what it finds on disk. */
+/** How openLmdbBackend handles the files that it finds on disk. */
 import {
   chmodSync,
   mkdtempSync,
@@ -33,7 +33,7 @@ async function fill(backend: LmdbBackend, rows: number, valueBytes: number): Pro
 }
 
 describe('files', () => {
-  test('the directory is 0700, the files 0600, and none comes or goes between commits', async () => {
+  test('the directory has mode 0700 and the files 0600, and commits create or delete no file', async () => {
     path = join(dir, 'member', 'snap', 'data.mdb');
     const backend = openLmdbBackend({ path });
     const names = ['data.mdb', 'data.mdb-lock'];
@@ -49,7 +49,7 @@ describe('files', () => {
     backend.close();
   });
 
-  test('what a crash left under the temporary name is removed', async () => {
+  test('temporary files left by a crash are removed', async () => {
     const backend = openLmdbBackend({ path });
     await fill(backend, 10, 10);
     backend.close();
@@ -59,7 +59,7 @@ describe('files', () => {
     expect(readdirSync(dir).sort()).toEqual(['data.mdb', 'data.mdb-lock']);
   });
 
-  test('a crash before the first file got its name leaves an empty store', () => {
+  test('a crash before the first file was renamed leaves an empty store', () => {
     writeFileSync(`${path}.tmp`, new Uint8Array(5000));
     const backend = openLmdbBackend({ path });
     withView(backend, (view) => expect(view.last('rev')).toBeUndefined());
@@ -67,7 +67,7 @@ describe('files', () => {
   });
 });
 
-describe('damaged and foreign files are refused with their name', () => {
+describe('a damaged or foreign file is rejected with its path in the error', () => {
   const cases: [name: string, damage: (bytes: Buffer) => Buffer, reason: RegExp][] = [
     ['empty', () => Buffer.alloc(0), /has fewer than 192 bytes/],
     ['half a meta page', (bytes) => bytes.subarray(0, 100), /has fewer than 192 bytes/],
@@ -76,7 +76,7 @@ describe('damaged and foreign files are refused with their name', () => {
     ['zeros', (bytes) => Buffer.alloc(bytes.length), /not an LMDB file/],
     ['second meta page overwritten', (bytes) => bytes.fill(0, 4096, 8192), /second meta page/],
     ['another format', (bytes) => bytes.fill(1, 28, 29), /version 1, not 2/],
-    ['cut short', (bytes) => bytes.subarray(0, bytes.length >> 1), /of \d+ bytes/],
+    ['truncated', (bytes) => bytes.subarray(0, bytes.length >> 1), /of \d+ bytes/],
     ['last page missing', (bytes) => bytes.subarray(0, bytes.length - 4096), /of \d+ bytes/],
   ];
   test.each(cases)('%s', async (_name, damage, reason) => {
@@ -115,7 +115,7 @@ test('a file that lacks free pages at its end is healthy', async () => {
   again.close();
 });
 
-/** By cutting pages off until the audit complains. */
+/** Finds it by truncating pages until the audit fails. */
 function lastUsedPage(file: string, lastPage: number, pageBytes: number): number {
   const copy = `${file}.copy`;
   writeFileSync(copy, readFileSync(file));
@@ -129,7 +129,7 @@ function lastUsedPage(file: string, lastPage: number, pageBytes: number): number
   return last;
 }
 
-test('views are counted, and closed before the backend is', () => {
+test('open views are counted, and the backend refuses to close while one is open', () => {
   const backend = openLmdbBackend({ path });
   const [first, second] = [backend.view(), backend.view()];
   expect(backend.openViews()).toBe(2);
@@ -162,7 +162,7 @@ test('a defragmentation that fails leaves the store as it was', async () => {
   backend.close();
 });
 
-test('a defragmentation that is given up lets commits go on, and never takes the place of the file', async () => {
+test('an aborted defragmentation lets commits continue, and never replaces the file', async () => {
   const backend = openLmdbBackend({ path });
   for (let round = 0; round < 5; round++) await fill(backend, 5000, 1000);
   const { ino } = statSync(path);
@@ -195,7 +195,7 @@ test('a defragmentation that is given up lets commits go on, and never takes the
   again.close();
 });
 
-test('an empty batch is a commit', async () => {
+test('an empty batch commits successfully', async () => {
   const backend = openLmdbBackend({ path });
   await fill(backend, 1, 1);
   await commitBatch(backend, new WriteBatch());

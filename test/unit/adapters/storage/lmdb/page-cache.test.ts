@@ -1,4 +1,4 @@
-/** What a thread keeps of one view's pages serves later views of that commit, and of no other. */
+/** A thread's cached pages serve later views of the same commit, and of no other. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -38,7 +38,7 @@ function open() {
   const view = new PageView(shared.pages, cache);
   return {
     txn: shared.pages.txn,
-    /** The bytes that the rows are filled with, read in no order. */
+    /** The fill bytes of all rows, read in random order. */
     read: () => new Set(Array.from({ length: ROWS }, (_, i) => view.get('rev', keyOf((i * 797) % ROWS))?.[0])),
     close: () => {
       view.close();
@@ -56,7 +56,7 @@ function readOnce() {
   }
 }
 
-test('a second view of a commit reads next to nothing from the file, until the cache is cleared', async () => {
+test('a second view of the same commit reads little from the file, until the cache is cleared', async () => {
   await fill(1);
   const reads = vi.spyOn(PageFile.prototype, 'readBytes');
   const countReads = (): number => {
@@ -83,7 +83,7 @@ test('a view keeps its pages while newer commits are read, and while the cache i
   old.close();
 });
 
-test('a commit of a new file is not taken for the one with the same number in the former', async () => {
+test('cached pages of a replaced file are not used for the same transaction ID in the new file', async () => {
   await fill(1);
   const before = readOnce();
   const path = join(dir, 'other.mdb');
@@ -111,7 +111,7 @@ test("a peer's file with larger pages is read, written and defragmented", async 
   expect(readOnce().bytes).toEqual([3]);
 });
 
-test('pages that are hardly ever the wanted ones are not kept for the next view', () => {
+test('a cache with many misses is not kept for the next view', () => {
   const known = cache.open('commit');
   expect(cache.open('commit')).toBe(known);
   known.misses = 100_000;

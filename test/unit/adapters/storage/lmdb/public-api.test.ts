@@ -44,7 +44,7 @@ async function readWithLmdb(path: string): Promise<Contents> {
   return JSON.parse(stdout) as Contents;
 }
 
-test('reads a file written by commits', async () => {
+test('the lmdb package reads a file that quorate wrote', async () => {
   const path = join(dir, 'data.mdb');
   const { batch, expected } = sampleRows();
   const backend = openLmdbBackend({ path, noSync: true });
@@ -53,7 +53,7 @@ test('reads a file written by commits', async () => {
   expect(await readWithLmdb(path)).toEqual(expected);
 });
 
-test('is the version of the binaries that the server loads', () => {
+test('the lmdb package has the same version as the native binaries that the server loads', () => {
   const manifest = readFileSync(join(import.meta.dirname, '../../../../../package.json'), 'utf8');
   const { devDependencies, optionalDependencies } = JSON.parse(manifest) as Record<string, Record<string, string>>;
   const binaries = Object.entries(optionalDependencies ?? {}).filter(([name]) => name.startsWith('@lmdb/'));

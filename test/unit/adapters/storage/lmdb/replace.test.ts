@@ -1,4 +1,4 @@
-/** A database that was built beside the one in use takes its place. */
+/** A database that was built beside the live one replaces it. */
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ function replace(backend: LmdbBackend, by: string): Promise<void> {
   });
 }
 
-test('what was read before stays readable, and what is committed after goes to the new file', async () => {
+test('after replaceBy(), open views keep reading the old file, and commits go to the new one', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-replace-'));
   const [path, built] = [join(dir, 'data.mdb'), join(dir, 'built.mdb')];
   const backend = openLmdbBackend({ path });

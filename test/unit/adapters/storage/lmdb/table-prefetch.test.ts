@@ -31,13 +31,13 @@ test('reads the requested tables and values, and little else', async () => {
   expect(await prefetchTables(path, [{ tables: ['rev'], withValues: true }], Infinity)).toBeGreaterThan(VALUES_BYTES);
 });
 
-test('stops at the limit', async () => {
+test('stops at the byte limit', async () => {
   const read = await prefetchTables(path, [{ tables: ['rev'], withValues: true }], 1_000_000);
   expect(read / 1_000_000).toBeGreaterThan(0.9);
   expect(read / 1_000_000).toBeLessThan(1.3);
 });
 
-test('a missing or foreign file ends it without an error', async () => {
+test('reads nothing, without an error, from a missing or foreign file', async () => {
   const steps = [{ tables: ['cur'], withValues: true }] as const;
   expect(await prefetchTables(join(dir, 'absent'), steps, Infinity)).toBe(0);
   writeFileSync(join(dir, 'foreign'), 'x'.repeat(10_000));

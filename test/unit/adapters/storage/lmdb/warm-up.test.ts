@@ -22,7 +22,7 @@ function warmedEnds(path: string): Promise<number> {
   return new Promise((resolve) => warmUpEnds(path, resolve));
 }
 
-test('a file that fits is read as a whole, of a larger one the end', async () => {
+test('the warm-up reads all of a file that fits the limit, and only the end of a larger one', async () => {
   const path = join(dir, 'file');
   writeFileSync(path, new Uint8Array(3_000_001));
   expect(await warmed(path, 1e9)).toBe(3_000_001);
@@ -30,7 +30,7 @@ test('a file that fits is read as a whole, of a larger one the end', async () =>
   expect(await warmed(path, 1_500_000)).toBe(1_500_000);
 });
 
-test('before a file is opened its header and its end are read, which may overlap', async () => {
+test("warmUpEnds reads a file's header and end, which may overlap", async () => {
   const path = join(dir, 'file');
   writeFileSync(path, new Uint8Array(3_000_000));
   expect(await warmedEnds(path)).toBe(65_536 + 2 ** 20);
@@ -40,7 +40,7 @@ test('before a file is opened its header and its end are read, which may overlap
   expect(await warmedEnds(path)).toBe(0);
 });
 
-test('a file that is not there ends it at once, and stop() soon', async () => {
+test('the warm-up ends immediately for a missing file, and promptly after stop()', async () => {
   expect(await warmed(join(dir, 'none'), 1e9)).toBe(0);
   expect(await warmedEnds(join(dir, 'none'))).toBe(0);
   const path = join(dir, 'file');
@@ -49,7 +49,7 @@ test('a file that is not there ends it at once, and stop() soon', async () => {
   expect(bytes).toBeLessThan(1_000_000);
 });
 
-test('a defragmented file comes into memory by itself', async (context) => {
+test('a defragmented file is loaded into the page cache automatically', async (context) => {
   const path = join(dir, 'data.mdb');
   const backend = openLmdbBackend({ path });
   for (let part = 0; part < 4; part++) {
@@ -61,7 +61,7 @@ test('a defragmented file comes into memory by itself', async (context) => {
   const fincore = ['--bytes', '--noheadings', '--raw', '--output', 'RES', path];
   if (spawnSync('fincore', fincore).error !== undefined) context.skip('fincore (util-linux) is missing');
   const cachedBytes = (): number => Number(spawnSync('fincore', fincore, { encoding: 'utf8' }).stdout);
-  // Not all of it: a machine short of memory may take a page back at any time.
+  // Not all of it: under memory pressure the kernel may evict a page at any time.
   const wanted = 0.9 * statSync(path).size;
   await vi.waitFor(() => expect(cachedBytes()).toBeGreaterThan(wanted), { timeout: 20_000 });
   backend.close();

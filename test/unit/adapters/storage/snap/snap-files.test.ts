@@ -20,7 +20,7 @@ function write(term: number, index: number): void {
   writeSnapFile(fs, DIR, { data: new Uint8Array(20).fill(index), metadata: { term, index, confState } });
 }
 
-test('what is written is read', () => {
+test('a .snap file round-trips', () => {
   write(2, 300);
   expect(fs.list(DIR)).toEqual(['0000000000000002-000000000000012c.snap']);
   const snapshot = snaps.newest();
@@ -28,7 +28,7 @@ test('what is written is read', () => {
   expect(snapshot?.data).toEqual(new Uint8Array(20).fill(300));
 });
 
-test('the file is the checksum and the snapshot, as etcd has it', () => {
+test("a .snap file holds the checksum and the snapshot in etcd's format", () => {
   writeSnapFile(fs, DIR, { data: Uint8Array.of(0x61), metadata: { term: 2, index: 3, confState: { voters: [7n] } } });
   const snapshot = ['0a0161', '120a', '0a04', '08072800', '1003', '1802'].join('');
   const crc = crc32c(0, Buffer.from(snapshot, 'hex'));
@@ -38,7 +38,7 @@ test('the file is the checksum and the snapshot, as etcd has it', () => {
   );
 });
 
-test('after a crash at any step, a file is whole or not there', () => {
+test('after a crash at any step, a .snap file is either complete or absent', () => {
   for (let step = 1; step < 12; step++) {
     fs = new MemoryFileSystem({ seed: step });
     snaps = new StoredSnapshots(fs, DIR);

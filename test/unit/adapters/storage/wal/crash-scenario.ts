@@ -9,7 +9,7 @@ import { MemoryFileSystem, PowerLoss } from '../../../../support/memory-file-sys
 
 const DIR = '/data/member/wal';
 
-/** After each record that could end up as the last one on disk: the whole log. */
+/** The complete log after a record that could be the last durable one. */
 interface Snapshot {
   readonly entries: readonly Entry[];
   readonly state: HardState;
@@ -20,10 +20,10 @@ export class CrashScenario {
   readonly random: SeededRandom;
   readonly loop: ManualLoop;
   readonly fs: MemoryFileSystem;
-  /** What the log may look like, in the order of the records; all before `acknowledged` are impossible. */
+  /** The possible logs, in record order. Those before `acknowledged` are impossible. */
   history: Snapshot[] = [{ entries: [], state: { term: 0, vote: 0n, commit: 0 } }];
   acknowledged = 0;
-  /** Newest mark whose done was called. */
+  /** The newest snapshot record that was acknowledged. */
   markIndex = 0;
   created = false;
   wal: Wal | undefined;
@@ -111,7 +111,7 @@ export class CrashScenario {
   data(): Uint8Array {
     const length = this.random.below(3) === 0 ? this.random.below(3000) : this.random.below(60);
     const data = new Uint8Array(length);
-    // Zeros are what a torn write looks like: have plenty of them.
+    // Use many zeros, because a torn write looks like zeros.
     for (let i = 0; i < length; i++) data[i] = i % 700 < 520 ? 0 : 1 + ((i + this.payload) % 255);
     this.payload++;
     if (length > 0) data[0] = this.payload;
@@ -129,7 +129,7 @@ export class CrashScenario {
     });
   }
 
-  /** A snapshot from the leader: ahead of the log, or in place of its uncommitted end. */
+  /** A snapshot from the leader: ahead of the log, or replacing its uncommitted tail. */
   receiveSnapshot(): void {
     const { entries: old, state } = this.now;
     const index = state.commit + 1 + this.random.below(old.length - state.commit + 4);
@@ -155,7 +155,7 @@ export class CrashScenario {
     else this.loop.run();
   }
 
-  /** Works until the power goes, or all steps are done and it goes then. */
+  /** Works until the power fails, which happens after the last step at the latest. */
   workUntilCrash(): void {
     const steps = this.fs.steps;
     this.fs.faults.powerLossAtStep = steps + 1 + this.random.below(120);

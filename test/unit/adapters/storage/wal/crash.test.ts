@@ -1,6 +1,6 @@
 /**
- * The promise that everything rests on: an entry whose `done` was called is there after a crash at any moment, in its place,
- * and nothing is there that was never appended.
+ * The WAL's central guarantee: after a crash at any point, every acknowledged entry is present at its index, and no
+ * entry exists that was never appended.
  */
 import { describe, expect, test } from 'vitest';
 import { CrashScenario } from './crash-scenario.ts';
@@ -8,7 +8,7 @@ import { CrashScenario } from './crash-scenario.ts';
 const SEEDS = 200;
 const CRASHES_PER_SEED = 4;
 
-describe('crash at any step', () => {
+describe('every acknowledged WAL entry survives a crash at any step', () => {
   const batches = 8;
   for (let batch = 0; batch < batches; batch++) {
     test(`seeds ${batch} mod ${batches}`, () => {

@@ -14,7 +14,7 @@ const SEGMENT_BYTES = 4096;
 class Log {
   readonly fs = new MemoryFileSystem();
   readonly wal;
-  /** By index, from 1 on: what counts. */
+  /** The current entries, by index from 1. */
   entries: Required<EntryInit>[] = [];
   term = 1;
   commit = 0;
@@ -26,7 +26,7 @@ class Log {
     this.wal = createWal({ ...options, fillAhead: false }, { nodeID: 1n, clusterID: 2n });
   }
 
-  /** Writes entries from `index` on, in place of what was there, and says that everything up to `commit` is committed. */
+  /** Overwrites the entries from `index` on, and commits up to `commit`. */
   append(index: number, count: number, commit: number, dataBytes = 50): Promise<void> {
     const data = (at: number): Uint8Array => new Uint8Array(dataBytes).fill(at + this.term);
     const fresh = Array.from({ length: count }, (_, i) => ({
@@ -53,8 +53,8 @@ function readAll(reader: EntryReader, through: number, bytesMax = 500): Required
   return read;
 }
 
-describe('the entries that are read back', () => {
-  test('are those that counted in the end, from any index on, while the log grows', async () => {
+describe('entries read back from the WAL', () => {
+  test('are the final versions, from any start index, while the log grows and is overwritten', async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const random = new SeededRandom(seed);
       const log = new Log();
@@ -80,7 +80,7 @@ describe('the entries that are read back', () => {
     }
   });
 
-  test('come in batches, and not beyond what is asked for', async () => {
+  test('come in size-limited batches, and stop at the requested index', async () => {
     const log = new Log();
     await log.append(1, 100, 100, 100);
     const reader = log.wal.read(10);
@@ -89,7 +89,7 @@ describe('the entries that are read back', () => {
   });
 });
 
-describe('files with entries that a member will need', () => {
+describe('WAL segments that a follower still needs', () => {
   async function filledLog(held: number | undefined): Promise<Log> {
     const log = new Log(2);
     log.wal.hold(held);
@@ -99,7 +99,7 @@ describe('files with entries that a member will need', () => {
     return log;
   }
 
-  /** Until it removes no more files. */
+  /** Releases until no more files are removed. */
   async function release({ wal, fs }: Log): Promise<void> {
     wal.release(60);
     for (let before = -1; before !== fs.steps;) {

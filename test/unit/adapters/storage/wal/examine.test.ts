@@ -1,4 +1,6 @@
-/** Damage anywhere in a WAL is told from a torn write, and what follows it is recovered exactly or not at all. */
+/**
+ * Damage anywhere in a WAL is distinguished from a torn write, and later entries are recovered exactly or not at all.
+ */
 import { expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { runToEnd } from '#core/ports/job.ts';
@@ -54,7 +56,7 @@ test('an intact log has no fault', () => {
   });
 });
 
-test('zeros before the last group are damage, and the entries after them are recovered', () => {
+test('zeros before the last write group are reported as damage, and the entries after them are recovered', () => {
   const random = new SeededRandom(1);
   for (let round = 0; round < 300; round++) {
     const file = random.below(2);
@@ -74,13 +76,13 @@ test('zeros before the last group are damage, and the entries after them are rec
   }
 });
 
-test('zeros in the last group are a torn write', () => {
+test('zeros in the last write group count as a torn write', () => {
   const examined = examine((bytes, at) => (at === 1 ? bytes.fill(0, lastGroupAt, lastGroupAt + 100) : bytes));
   expect(examined).toMatchObject({ fault: undefined, isScrubbed: true, tail: { lastIndex: 2 * GROUPS - 1 } });
 });
 
 test.each([lastGroupAt, lastGroupAt + 3, lastGroupAt + 100])(
-  'a last file that ends at %i was truncated, and the end of the log is unknown',
+  'a last file that ends at offset %i is reported as truncated, with an unknown end of the log',
   (length) => {
     const examined = examine((bytes, at) => (at === 1 ? bytes.subarray(0, length) : bytes));
     expect(examined).toMatchObject({
@@ -96,7 +98,7 @@ test('after a lost first file, the log continues from the second', () => {
   expect(tail).toMatchObject({ continuesFrom: GROUPS, lastIndex: 2 * GROUPS });
 });
 
-test('a mark that follows later commits is a start, once the first file is purged', () => {
+test('after the first file is purged, the log starts at a snapshot record that was written after later commits', () => {
   const log = new WalBytes(1).head();
   for (let index = 21; index <= 30; index++)
     log
@@ -111,7 +113,7 @@ test('a mark that follows later commits is a start, once the first file is purge
   expect([fault, tail?.continuesFrom, tail?.lastIndex]).toEqual([undefined, 21, 30]);
 });
 
-test('reads that fail from any point on make a damaged log unreadable, and never shorter', () => {
+test('read errors at any point make a damaged log count as unreadable, never as shorter', () => {
   const { fs, tail } = examine((bytes, at) => (at === 1 ? bytes.fill(0, 1024, 2048) : bytes));
   const open = fs.open.bind(fs);
   let readsLeft = 0;

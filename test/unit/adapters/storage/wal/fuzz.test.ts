@@ -1,6 +1,6 @@
 /**
- * Whatever happens to the bytes, reading ends: with an error that names the file, or with a log that is right. Right means:
- * as it was, or, when the last file was hit, what was written up to some point.
+ * For any damage, reading ends with an error that names the file, or with a correct log. Correct means unchanged or, if
+ * the last file was damaged, a prefix of what was written.
  */
 import { expect, test } from 'vitest';
 import { equalBytes } from '#core/base/bytes.ts';
@@ -23,7 +23,7 @@ interface WalFile {
   readonly bytes: Uint8Array;
 }
 
-/** A log in several files; also what could be read back after each of its calls. */
+/** Writes a log of several files. Also returns the possible states after each call. */
 function writeLog(): { files: WalFile[]; states: Set<string> } {
   const loop = new ManualLoop();
   const fs = new MemoryFileSystem({ defer: loop.defer });
@@ -106,15 +106,15 @@ function damage(random: SeededRandom, bytes: Uint8Array): Uint8Array {
 }
 
 const log = writeLog();
-const whole = describeLog(readOrError(log.files) as WalContents);
+const intact = describeLog(readOrError(log.files) as WalContents);
 
-test('the log that is damaged below is more than one file, and whole', () => {
+test('the fixture log spans several files and is intact', () => {
   expect(log.files.length).toBeGreaterThan(2);
-  expect(log.states.has(whole)).toBe(true);
+  expect(log.states.has(intact)).toBe(true);
   expect(log.states.size).toBeGreaterThan(10);
 });
 
-test('damage is an error with the path, or the log is right', () => {
+test("random damage yields either an error with the file's path or a correct log", () => {
   const random = new SeededRandom(11);
   let refused = 0;
   let shortened = 0;
@@ -131,14 +131,14 @@ test('damage is an error with the path, or the log is right', () => {
     }
     const found = describeLog(result);
     const isLast = at === log.files.length - 1;
-    if (found !== whole) shortened++;
-    expect(found === whole || (isLast && log.states.has(found)), `round ${round}, file ${at}`).toBe(true);
+    if (found !== intact) shortened++;
+    expect(found === intact || (isLast && log.states.has(found)), `round ${round}, file ${at}`).toBe(true);
   }
   expect(refused).toBeGreaterThan(ROUNDS / 4);
   expect(shortened).toBeGreaterThan(10);
 });
 
-test('every bit of every record type', () => {
+test("a flip of any bit in a record's type is detected", () => {
   for (const [at, hit] of log.files.entries()) {
     const view = new DataView(hit.bytes.buffer, hit.bytes.byteOffset, hit.bytes.length);
     for (let offset = 0; offset < hit.bytes.length && view.getUint32(offset, true) !== 0;) {
@@ -153,7 +153,7 @@ test('every bit of every record type', () => {
   }
 });
 
-test('random bytes', () => {
+test('a file of random bytes is rejected with WalError', () => {
   const random = new SeededRandom(5);
   for (let round = 0; round < 300; round++) {
     const bytes = new Uint8Array(random.below(3000));

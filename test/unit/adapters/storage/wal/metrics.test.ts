@@ -1,4 +1,4 @@
-/** A slow disk shows in the metrics that etcd's alerts on it look at. */
+/** A slow disk shows in the metrics that etcd's alerts use. */
 import { expect, test } from 'vitest';
 import { createEtcdMetrics } from '#adapters/observability/etcd-metrics.ts';
 import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
@@ -8,7 +8,7 @@ import { parseExposition, sampleKey, samplesOf } from '../../../../support/expos
 import { ManualLoop } from '../../../../support/manual-loop.ts';
 import { MemoryFileSystem } from '../../../../support/memory-file-system.ts';
 
-test('a sync of 700 ms is in the bucket that the alert for 0.5 s looks for', () => {
+test('a 700 ms sync lands in the histogram bucket that triggers the 0.5 s alert', () => {
   const loop = new ManualLoop();
   const fs = new MemoryFileSystem({ defer: loop.defer });
   fs.makeDir('/wal', 0o700);
@@ -31,7 +31,7 @@ test('a sync of 700 ms is in the bucket that the alert for 0.5 s looks for', () 
   wal.append(undefined, [{ term: 1, index: 1, data: new Uint8Array(100) }], 'sync', () => {
     isDone = true;
   });
-  // The group is written in the next turn; its sync is over in a later one.
+  // The group is written in the next event-loop iteration, and its sync completes in a later one.
   loop.run();
   loop.nowMs += 700;
   loop.runAll();

@@ -40,7 +40,7 @@ function randomInteger(random: SeededRandom): number {
   return Math.floor(random.fraction() * 2 ** random.below(54));
 }
 
-test('every length of the checksum is written as the codec writes it', () => {
+test('checksums of every varint length are encoded as by the generated codec', () => {
   // A record without data keeps the checksum that the chain begins with.
   for (const crc of [0, 0x7f, 0x80, 0x3fff, 0x4000, 0x1f_ffff, 0x20_0000, 0xfff_ffff, 0x1000_0000, 0xffff_ffff]) {
     const encoder = new RecordEncoder(crc);
@@ -50,7 +50,7 @@ test('every length of the checksum is written as the codec writes it', () => {
   }
 });
 
-test('bytes taken stay as they are while the next ones are encoded, until they are recycled', () => {
+test('bytes returned by take() stay unchanged until they are recycled', () => {
   const encoder = new RecordEncoder(0);
   encoder.entry({ term: 1, index: 1, data: new Uint8Array(100).fill(1) });
   const first = encoder.take();

@@ -35,7 +35,7 @@ function expectOnes(length: number): void {
   expect(bytes.subarray(length).every((byte) => byte === 0)).toBe(true);
 }
 
-test('fills in steps, only so far ahead, and never beyond the limit', () => {
+test('zero-fills in steps, a limited distance ahead, and never beyond the segment size', () => {
   const segment = open(100);
   segment.fillAhead();
   loop.runAll();
@@ -51,8 +51,8 @@ test('fills in steps, only so far ahead, and never beyond the limit', () => {
 });
 
 test.each([
-  ['in front of a fill under way starts at once', 4096 - 100, 2],
-  ['that reaches into a fill under way waits for it', 4096 - 99, 1],
+  ['that ends before a running zero-fill starts immediately', 4096 - 100, 2],
+  ['that overlaps a running zero-fill waits for it', 4096 - 99, 1],
 ])('a write %s', (_, length, operations) => {
   const segment = open(100);
   segment.fillAhead();
@@ -64,13 +64,13 @@ test.each([
   expectOnes(100 + length);
 });
 
-test('a write beside another is a bug', () => {
+test('a second concurrent write throws', () => {
   const segment = open(100);
   segment.write(ones(10), () => {});
   expect(() => segment.write(ones(10), () => {})).toThrow('WAL write beside another');
 });
 
-test('any mix of writes and fills leaves exactly what was written', () => {
+test('any mix of writes and zero-fills leaves exactly the written bytes', () => {
   for (let seed = 1; seed <= 8; seed++) {
     loop = new ManualLoop(seed);
     fs = new MemoryFileSystem({ seed, defer: loop.defer });
@@ -89,7 +89,7 @@ test('any mix of writes and fills leaves exactly what was written', () => {
   }
 });
 
-test('a full disk ends the filling, but not the writing in front of it', () => {
+test('ENOSPC stops the zero-fill, but not the writes before it', () => {
   const segment = open(100);
   fs.faults.write = { code: 'ENOSPC', afterBytes: 0 };
   segment.fillAhead();
@@ -101,7 +101,7 @@ test('a full disk ends the filling, but not the writing in front of it', () => {
   expectOnes(110);
 });
 
-test('any other error of a fill fails the next write: what the kernel dropped is unknown', () => {
+test('any other zero-fill error fails the next write, because the kernel may have dropped data', () => {
   const segment = open(100);
   fs.faults.sync = 'EIO';
   segment.fillAhead();
@@ -113,7 +113,7 @@ test('any other error of a fill fails the next write: what the kernel dropped is
   expectOnes(100);
 });
 
-test('close waits for the fill under way', () => {
+test('close waits for a running zero-fill', () => {
   const segment = open(100);
   segment.fillAhead();
   segment.close(() => calls.push('closed'));

@@ -1,4 +1,4 @@
-/** WAL bytes put together from the generated codecs, one step at a time: slow, and plain to see. */
+/** Builds WAL bytes record by record from the generated codecs: slow, but easy to verify. */
 import { concatBytes } from '#core/base/bytes.ts';
 import { crc32c } from '#core/base/crc32c.ts';
 import { encodeMetadata } from '#core/gen/etcdserver.ts';

@@ -19,7 +19,7 @@ const IDS = { nodeID: 7n, clusterID: 9n };
 let loop: ManualLoop;
 let fs: MemoryFileSystem;
 let calls: string[];
-/** Of the tests that wait; the others' stands still. */
+/** For the tests that wait. The other tests use a clock that stands still. */
 let clock: ManualClock;
 
 beforeEach(() => {
@@ -47,7 +47,7 @@ function entry(index: number, dataBytes = 20): EntryInit {
   return { term: 1, index, data: new Uint8Array(dataBytes).fill(index) };
 }
 
-/** A done that notes its name, and the error if there is one. */
+/** A callback that records its name, and the error if there is one. */
 function note(name: string): (error?: Error) => void {
   return (error) => calls.push(error === undefined ? name : `${name}: ${error.message}`);
 }
@@ -56,20 +56,20 @@ function append(wal: Wal, index: number, dataBytes?: number): void {
   wal.append(undefined, [entry(index, dataBytes)], 'sync', note(`entry ${index}`));
 }
 
-/** All that one turn of the loop started runs; what that starts does not. */
-function turn(): void {
+/** Runs the callbacks queued so far, but not those that they queue. */
+function runIteration(): void {
   for (let left = loop.size; left > 0; left--) loop.run();
 }
 
 describe('group commit', () => {
-  test('what is appended during a sync goes out with the next one, whatever its number', () => {
+  test('all appends made during a sync share the next sync', () => {
     const wal = createWal(options(), IDS);
     const before = fs.syncs;
     append(wal, 1);
-    turn();
+    runIteration();
     expect(calls).toEqual([]);
     for (let index = 2; index <= 1001; index++) append(wal, index);
-    turn();
+    runIteration();
     expect(calls).toEqual(['entry 1']);
     expect(fs.syncs).toBe(before + 1);
     loop.runAll();
@@ -78,7 +78,7 @@ describe('group commit', () => {
     expect(fs.syncs).toBe(before + 2);
   });
 
-  test('nothing is reported from inside a call', () => {
+  test('callbacks are never called synchronously', () => {
     const wal = createWal(options(), IDS);
     for (let index = 1; index <= 20; index++) {
       append(wal, index);
@@ -90,7 +90,7 @@ describe('group commit', () => {
     expect(openWal(options(), 0).log.entries.length).toBe(20);
   });
 
-  test('what a report appends goes out as well', () => {
+  test('an append made from a callback is written too', () => {
     const wal = createWal(options(), IDS);
     const next = (index: number): void => {
       wal.append(undefined, [entry(index)], 'sync', () => {
@@ -103,10 +103,10 @@ describe('group commit', () => {
     expect(calls.length).toBe(50);
   });
 
-  test('reports come in the order of the calls, across kinds', () => {
+  test('callbacks run in call order, across all kinds of operations', () => {
     const wal = createWal(options(), IDS);
     append(wal, 1);
-    turn();
+    runIteration();
     wal.append({ term: 1, vote: 7n, commit: 1 }, [], 'lazy', note('commit 1'));
     wal.markSnapshot({ index: 1, term: 1 }, note('mark 1'));
     append(wal, 2);
@@ -116,7 +116,7 @@ describe('group commit', () => {
     expect(calls).toEqual(['entry 1', 'commit 1', 'mark 1', 'entry 2', 'commit 2', 'close']);
   });
 
-  test('bytes are taken during the call', () => {
+  test('arguments are copied during the call', () => {
     const wal = createWal(options(), IDS);
     const data = new Uint8Array(20).fill(5);
     const state = { term: 1, vote: 7n, commit: 0 };
@@ -131,8 +131,8 @@ describe('group commit', () => {
   });
 });
 
-describe('the commit index', () => {
-  test('does not wait for the disk, and is written with what comes next', () => {
+describe('an update of only the commit index', () => {
+  test('is acknowledged without a sync, and is written with the next append', () => {
     const wal = createWal(options(), IDS);
     append(wal, 1);
     loop.runAll();
@@ -157,7 +157,7 @@ describe('the commit index', () => {
     expect(openWal(options(), undefined).log.hardState.commit).toBe(1);
   });
 
-  test('is there before a mark that needs it', () => {
+  test('is written before a snapshot record that depends on it', () => {
     const wal = createWal(options(), IDS);
     append(wal, 1);
     wal.append({ term: 1, vote: 7n, commit: 1 }, [], 'lazy', note('commit 1'));
@@ -167,7 +167,7 @@ describe('the commit index', () => {
     expect(openWal(options(), undefined).log).toMatchObject({ start: { index: 1 }, hardState: { commit: 1 } });
   });
 
-  test('a new term or vote does wait for the disk', () => {
+  test('differs from a new term or vote, which is synced before it is acknowledged', () => {
     const wal = createWal(options(), IDS);
     wal.append({ term: 3, vote: 7n, commit: 0 }, [], 'sync', note('vote'));
     loop.runAll();
@@ -177,14 +177,14 @@ describe('the commit index', () => {
   });
 });
 
-describe('files', () => {
+describe('WAL segments', () => {
   const names = (): string[] =>
     fs
       .list(DIR)
       .filter((name) => name.endsWith('.wal'))
       .sort((a, b) => (a < b ? -1 : 1));
 
-  test('a full file is followed by one that repeats metadata and state', () => {
+  test('a new segment starts with the metadata and the hard state', () => {
     const wal = createWal(options({ segmentBytes: 1000 }), IDS);
     wal.append({ term: 2, vote: 7n, commit: 0 }, [entry(1, 1200)], 'sync', note('entry 1'));
     append(wal, 2);
@@ -209,7 +209,7 @@ describe('files', () => {
     expect(openWal(options(), 0).log.entries.length).toBe(5);
   });
 
-  test('one group may fill several files', () => {
+  test('one write group may fill several segments', () => {
     const wal = createWal(options({ segmentBytes: 500 }), IDS);
     for (let index = 1; index <= 10; index++) append(wal, index, 500);
     loop.runAll();
@@ -219,7 +219,7 @@ describe('files', () => {
     expect(openWal(options(), 0).log.entries.length).toBe(10);
   });
 
-  test('the next file is prepared half-way, and the preparation goes away with close', () => {
+  test('the next segment is preallocated at half capacity, and is removed on close', () => {
     const wal = createWal(options({ segmentBytes: 1000, fillAhead: true }), IDS);
     append(wal, 1);
     loop.runAll();
@@ -233,7 +233,7 @@ describe('files', () => {
     expect(fs.list(DIR)).toEqual([segmentName(0, 0).name]);
   });
 
-  test('temporary files of a process that died are removed', () => {
+  test('temporary files left by a crash are removed', () => {
     createWal(options(), IDS).close(note('close'));
     loop.runAll();
     fs.open(`${DIR}/0.tmp`, 'create');
@@ -242,7 +242,7 @@ describe('files', () => {
     expect(fs.list(DIR)).toEqual([segmentName(0, 0).name]);
   });
 
-  test('a log is not created over another, and one that was not finished does not count', () => {
+  test('creating a WAL over an existing one fails, but an unfinished one is ignored', () => {
     fs.makeDir(DIR, 0o700);
     fs.open(`${DIR}/0.tmp`, 'create');
     expect(walExists(options())).toBe(false);
@@ -251,7 +251,7 @@ describe('files', () => {
     expect(() => createWal(options(), IDS)).toThrow('there is a WAL in /data/member/wal already');
   });
 
-  test('a file has its name only when its head is on disk', () => {
+  test('a segment gets its final name only once its header is durable', () => {
     for (let step = 1; ; step++) {
       fs = new MemoryFileSystem({ seed: step, defer: loop.defer });
       fs.makeDir('/data/member', 0o700);
@@ -271,9 +271,9 @@ describe('files', () => {
     }
   });
 
-  describe('release', () => {
+  describe('releasing WAL segments', () => {
     /** One entry per file: file n begins with entry n + 1. */
-    function ten(filesMax: number, more: Partial<WalOptions> = {}): Wal {
+    function tenSegments(filesMax: number, more: Partial<WalOptions> = {}): Wal {
       const wal = createWal(options({ segmentBytes: 500, filesMax, ...more }), IDS);
       for (let index = 1; index <= 10; index++) append(wal, index, 500);
       wal.append({ term: 1, vote: 7n, commit: 10 }, [], 'lazy', note('commit'));
@@ -291,8 +291,8 @@ describe('files', () => {
       loop.runAll();
     }
 
-    test('deletes what neither the index nor the newest mark needs', () => {
-      const wal = ten(1);
+    test('deletes those that neither the given index nor the newest snapshot record needs', () => {
+      const wal = tenSegments(1);
       release(wal, 9);
       expect(names().length).toBe(10);
       mark(wal, 6);
@@ -304,8 +304,8 @@ describe('files', () => {
       expect(names()[0]).toBe(segmentName(6, 7).name);
     });
 
-    test('keeps the newest files, as many as it is told', () => {
-      const wal = ten(4);
+    test('keeps the newest filesMax segments', () => {
+      const wal = tenSegments(4);
       mark(wal, 9);
       release(wal, 9);
       expect(names().length).toBe(4);
@@ -325,8 +325,8 @@ describe('files', () => {
         };
       });
 
-      test('deletes one after the other, the oldest first', () => {
-        const wal = ten(1);
+      test('deletes one segment at a time, oldest first', () => {
+        const wal = tenSegments(1);
         mark(wal, 9);
         for (let left = 10; left > 2; left--) {
           release(wal, 9);
@@ -338,8 +338,8 @@ describe('files', () => {
         expect(removals).toHaveLength(0);
       });
 
-      test('keeps what a member needs that came meanwhile', () => {
-        const wal = ten(1);
+      test('keeps segments that hold() requests while the deletions run', () => {
+        const wal = tenSegments(1);
         mark(wal, 9);
         release(wal, 9);
         wal.hold(3);
@@ -351,8 +351,8 @@ describe('files', () => {
         expect(() => wal.read(3)).toThrow('not in');
       });
 
-      test('is closed when no deletion is under way', () => {
-        const wal = ten(1);
+      test('close waits for the running deletion', () => {
+        const wal = tenSegments(1);
         mark(wal, 9);
         release(wal, 9);
         wal.close(note('closed'));
@@ -365,17 +365,17 @@ describe('files', () => {
       });
     });
 
-    test('keeps all when told 0', () => {
-      const wal = ten(0);
+    test('keeps all segments if filesMax is 0', () => {
+      const wal = tenSegments(0);
       mark(wal, 10);
       release(wal, 10);
       expect(names().length).toBe(11);
     });
 
-    test('waits for the mark to be on disk', () => {
-      const wal = ten(1);
+    test('deletes nothing until the snapshot record is durable', () => {
+      const wal = tenSegments(1);
       wal.markSnapshot({ index: 9, term: 1 }, note('mark 9'));
-      turn();
+      runIteration();
       wal.release(9);
       expect(names().length).toBeGreaterThanOrEqual(10);
     });
@@ -383,57 +383,63 @@ describe('files', () => {
 });
 
 describe('a disk that fails', () => {
-  test.each(['EIO', 'ENOSPC'])('%s in a write: everything gets the error, and nothing is written again', (code) => {
-    const wal = createWal(options(), IDS);
-    append(wal, 1);
-    loop.runAll();
-    fs.faults.write = { code, afterBytes: 10 };
-    append(wal, 2);
-    turn();
-    append(wal, 3);
-    loop.runAll();
-    fs.faults.write = undefined;
-    const { steps } = fs;
-    append(wal, 4);
-    wal.markSnapshot({ index: 1, term: 1 }, note('mark'));
-    wal.append({ term: 1, vote: 7n, commit: 1 }, [], 'lazy', note('commit'));
-    wal.close(note('close'));
-    loop.runAll();
-    const why = `failed to write the WAL in ${DIR}: ${code}: write`;
-    expect(calls).toEqual([
-      'entry 1',
-      ...['entry 2', 'entry 3', 'entry 4', 'mark', 'commit', 'close'].map((name) => `${name}: ${why}`),
-    ]);
-    expect(fs.steps).toBe(steps);
-    expect(openWal(options(), 0).log.entries.length).toBe(1);
-  });
-
-  test.each(['ENOSPC', 'EDQUOT'])('a full disk (%s) is waited for: written in order once there is space', (code) => {
-    let times = 0;
-    const wal = createWal(options({ clock, onDiskFull: () => times++ }), IDS);
-    append(wal, 1);
-    loop.runAll();
-    fs.faults.write = { code, afterBytes: 10 };
-    append(wal, 2);
-    turn();
-    append(wal, 3);
-    for (let i = 0; i < 3; i++) {
+  test.each(['EIO', 'ENOSPC'])(
+    '%s in a write fails all pending and later calls, and nothing is written again',
+    (code) => {
+      const wal = createWal(options(), IDS);
+      append(wal, 1);
       loop.runAll();
-      clock.advance(500);
-    }
-    expect([calls, times > 2]).toEqual([['entry 1'], true]);
-    fs.faults.write = undefined;
-    for (let i = 0; i < 3; i++) {
+      fs.faults.write = { code, afterBytes: 10 };
+      append(wal, 2);
+      runIteration();
+      append(wal, 3);
       loop.runAll();
-      clock.advance(500);
-    }
-    wal.close(note('close'));
-    loop.runAll();
-    expect(calls).toEqual(['entry 1', 'entry 2', 'entry 3', 'close']);
-    expect(openWal(options(), 0).log.entries.map(({ index }) => index)).toEqual([1, 2, 3]);
-  });
+      fs.faults.write = undefined;
+      const { steps } = fs;
+      append(wal, 4);
+      wal.markSnapshot({ index: 1, term: 1 }, note('mark'));
+      wal.append({ term: 1, vote: 7n, commit: 1 }, [], 'lazy', note('commit'));
+      wal.close(note('close'));
+      loop.runAll();
+      const why = `failed to write the WAL in ${DIR}: ${code}: write`;
+      expect(calls).toEqual([
+        'entry 1',
+        ...['entry 2', 'entry 3', 'entry 4', 'mark', 'commit', 'close'].map((name) => `${name}: ${why}`),
+      ]);
+      expect(fs.steps).toBe(steps);
+      expect(openWal(options(), 0).log.entries.length).toBe(1);
+    },
+  );
 
-  test('a next file for which there is no space is waited for', () => {
+  test.each(['ENOSPC', 'EDQUOT'])(
+    'on a full disk (%s), appends wait and are written in order once there is space',
+    (code) => {
+      let times = 0;
+      const wal = createWal(options({ clock, onDiskFull: () => times++ }), IDS);
+      append(wal, 1);
+      loop.runAll();
+      fs.faults.write = { code, afterBytes: 10 };
+      append(wal, 2);
+      runIteration();
+      append(wal, 3);
+      for (let i = 0; i < 3; i++) {
+        loop.runAll();
+        clock.advance(500);
+      }
+      expect([calls, times > 2]).toEqual([['entry 1'], true]);
+      fs.faults.write = undefined;
+      for (let i = 0; i < 3; i++) {
+        loop.runAll();
+        clock.advance(500);
+      }
+      wal.close(note('close'));
+      loop.runAll();
+      expect(calls).toEqual(['entry 1', 'entry 2', 'entry 3', 'close']);
+      expect(openWal(options(), 0).log.entries.map(({ index }) => index)).toEqual([1, 2, 3]);
+    },
+  );
+
+  test('appends wait until there is space to create the next segment', () => {
     const wal = createWal(options({ segmentBytes: 500, clock, onDiskFull: () => {} }), IDS);
     fs.faults.create = 'ENOSPC';
     append(wal, 1, 600);
@@ -461,11 +467,11 @@ describe('a disk that fails', () => {
     expect(calls).toEqual([`entry 1: ${why}`, `close: ${why}`]);
   });
 
-  test('a failed sync is never tried again', () => {
+  test('a failed sync is never retried', () => {
     const wal = createWal(options(), IDS);
     fs.faults.sync = 'EIO';
     append(wal, 1);
-    turn();
+    runIteration();
     append(wal, 2);
     loop.runAll();
     fs.faults.sync = undefined;
@@ -477,7 +483,7 @@ describe('a disk that fails', () => {
     expect(fs.syncs).toBe(syncs);
   });
 
-  test('no space for the next file fails the group that needs it, after those that did not', () => {
+  test('ENOSPC on creating the next segment fails only the appends that need it', () => {
     const wal = createWal(options({ segmentBytes: 500 }), IDS);
     fs.faults.create = 'ENOSPC';
     append(wal, 1, 600);
@@ -493,7 +499,7 @@ describe('a disk that fails', () => {
     expect(openWal(options({ segmentBytes: 500 }), 0).log.entries.length).toBe(1);
   });
 
-  test('a next file that could not be prepared is tried again when it is needed', () => {
+  test('a failed preallocation is retried when the segment is needed', () => {
     const wal = createWal(options({ segmentBytes: 500 }), IDS);
     fs.faults.create = 'ENOSPC';
     append(wal, 1, 300);
@@ -538,14 +544,14 @@ describe('a disk that may hang', () => {
     expect(blocking).toEqual([]);
   });
 
-  test('a large group shows progress while it is written', () => {
+  test('a large write group reports progress while it is written', () => {
     const progress = new WriteProgress();
     const wal = createWal(options({ progress, segmentBytes: 16 << 20 }), IDS);
     append(wal, 1, 9 << 20);
-    turn();
+    runIteration();
     for (const completed of [0, 1, 2]) {
       expect(progress).toMatchObject({ isPending: true, completed });
-      turn();
+      runIteration();
     }
     expect([calls, progress.isPending]).toEqual([['entry 1'], false]);
     fs.crash();
@@ -564,8 +570,8 @@ describe('a disk that may hang', () => {
   });
 });
 
-describe('what etcd writes', () => {
-  /** The first 288 bytes of the WAL of an etcd 3.5.30 with one member. */
+describe('the WAL format', () => {
+  /** The first 288 bytes of the WAL of a single etcd 3.5.30 member. */
   const GOLDEN =
     '040000000000008408041000000000001f00000000000081080110adb5aeb20b1a1508e7c5dcf8e1dc97aa0a10f891a1a6d2b18af2d101000e00000000000082' +
     '080510bcc5aed5011a040800100000007200000000000086080210a585a6ef0f1a6808011001180122600800100018e7c5dcf8e1dc97aa0a22507b226964223a' +
@@ -573,7 +579,7 @@ describe('what etcd writes', () => {
     '2264656661756c74227d0000000000001000000000000000080310a79dcbb80b1a0608011000180110000000000000000802109e94e5cd0f1a06080010021802' +
     '1800000000000000080310fdc286dd0d1a0e080210e7c5dcf8e1dc97aa0a1802';
 
-  test('comes out byte for byte when the same calls are made, apart from the crc record that begins a group', () => {
+  test("matches etcd's byte for byte, apart from the crc record that begins a write group", () => {
     const nodeID = 744324180880073447n;
     const wal = createWal(options(), { nodeID, clusterID: 15124259134801201400n });
     const context = Buffer.from('{"id":744324180880073447,"peerURLs":["http://127.0.0.1:38232"],"name":"default"}');

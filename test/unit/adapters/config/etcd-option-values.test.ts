@@ -1,6 +1,6 @@
 /**
- * Values of every kind for every option that etcd knows, in variables and in configuration files: what etcd takes is taken, what it
- * refuses is refused. A few of them, drawn from a seed; all with CONFIG_CASES=all (six minutes).
+ * Tries values of every kind for every etcd option, in variables and in configuration files. quorate must accept and
+ * reject the same values as etcd. Runs a seeded sample, or all cases with CONFIG_CASES=all (six minutes).
  */
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
@@ -17,14 +17,17 @@ if (!HAS_ETCD) console.warn(`skipped: generated values for etcd's options: ${NO_
 const SEED = 1;
 const ALL = process.env['CONFIG_CASES'] === 'all';
 
-/** Whoever gets as far as this has taken everything else: heartbeats may be a fifth of the election timeout at most. */
+/**
+ * The last check to fail: a heartbeat above 20% of the election timeout. Reaching it shows that everything else was
+ * accepted.
+ */
 const HEARTBEAT_MS = 300;
-const TAKEN_BY_ETCD = 'should be at least as 5 times';
-const TAKEN_HERE = `--heartbeat-interval=${HEARTBEAT_MS}`;
+const ACCEPTED_BY_ETCD = 'should be at least as 5 times';
+const ACCEPTED_HERE = `--heartbeat-interval=${HEARTBEAT_MS}`;
 
-/** They decide how far etcd gets, and what it prints where. */
+/** These options change how far etcd gets, or where it prints. */
 const LEFT_OUT = new Set(['heartbeat-interval', 'election-timeout', 'config-file', 'version', 'help', 'log-outputs']);
-/** Left over from etcd 3.5, whatever they say: later releases do not know these flags, and ignore their variables and keys. */
+/** Options of etcd 3.5. Later releases do not know these flags, and ignore their variables and keys. */
 const LEFT_OVER = new Set(['enable-v2', 'experimental-enable-v2v3', 'proxy', 'discovery-proxy']);
 /** In a file, etcd checks the first too late to be seen here, and etcd 3.7 ignores those of v2 discovery. */
 const STRICTER = new Set(['v2-deprecation', 'discovery', 'discovery-fallback']);
@@ -54,7 +57,7 @@ interface Case {
 
 function variableCase(name: string, text: string): Case {
   const variable = variableOf(name);
-  return { what: `${variable}=${text}`, argv: [TAKEN_HERE], env: { [variable]: text } };
+  return { what: `${variable}=${text}`, argv: [ACCEPTED_HERE], env: { [variable]: text } };
 }
 
 function fileCase(key: string, literal: string): Case {
@@ -64,19 +67,19 @@ function fileCase(key: string, literal: string): Case {
   return { what: `${key}: ${literal}`, argv: [`--config-file=${FILE}`], env: {}, file };
 }
 
-/** What etcd and quorate make of it, if they do not agree. */
+/** Describes how etcd and quorate differ on this case, if they do. */
 async function difference(one: Case): Promise<string | undefined> {
   const { out, err } = await runEtcd(one.argv, one.env, one.file);
   const theirs = out + err;
   const result = parse([...one.argv], one.env, one.file);
   const ours = result.kind === 'error' ? result.line : result.kind;
-  if (theirs.includes(TAKEN_BY_ETCD) === ours.includes(TAKEN_HERE)) return undefined;
+  if (theirs.includes(ACCEPTED_BY_ETCD) === ours.includes(ACCEPTED_HERE)) return undefined;
   // etcd 3.7 ignores these keys. For a value that an earlier etcd refuses, quorate therefore starts with a warning.
-  if (one.what.startsWith('experimental-') && ours.includes(TAKEN_HERE)) return undefined;
+  if (one.what.startsWith('experimental-') && ours.includes(ACCEPTED_HERE)) return undefined;
   return `${one.what}\n  etcd:    ${theirs.slice(-300)}\n  quorate: ${ours}`;
 }
 
-describe.skipIf(!HAS_ETCD)('values for every option', () => {
+describe.skipIf(!HAS_ETCD)('quorate accepts and rejects the same option values as etcd', () => {
   const random = new SeededRandom(SEED);
 
   async function options(): Promise<[string, NamedOption][]> {
@@ -84,7 +87,7 @@ describe.skipIf(!HAS_ETCD)('values for every option', () => {
     return Array.from(optionNames()).filter(([name]) => known.has(name) && !LEFT_OUT.has(name));
   }
 
-  function drawn(from: readonly string[]): readonly string[] {
+  function sample(from: readonly string[]): readonly string[] {
     return ALL ? from : [from[random.below(from.length)] ?? ''];
   }
 
@@ -102,9 +105,9 @@ describe.skipIf(!HAS_ETCD)('values for every option', () => {
     expect(differences).toEqual([]);
   }
 
-  test('in variables', { timeout: ALL ? 900_000 : 60_000 }, async () => {
+  test('in environment variables', { timeout: ALL ? 900_000 : 60_000 }, async () => {
     const names = (await options()).map(([name]) => name).filter((name) => !LEFT_OVER.has(name));
-    await expectNone(names.flatMap((name) => drawn(TEXTS).map((text) => variableCase(name, text))));
+    await expectNone(names.flatMap((name) => sample(TEXTS).map((text) => variableCase(name, text))));
   });
 
   test('in a configuration file', { timeout: ALL ? 900_000 : 60_000 }, async () => {
@@ -112,7 +115,7 @@ describe.skipIf(!HAS_ETCD)('values for every option', () => {
     await expectNone(
       keys
         .filter((key) => !STRICTER.has(key) && !LEFT_OVER.has(key))
-        .flatMap((key) => drawn(LITERALS).map((literal) => fileCase(key, literal))),
+        .flatMap((key) => sample(LITERALS).map((literal) => fileCase(key, literal))),
     );
   });
 });

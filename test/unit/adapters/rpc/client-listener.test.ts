@@ -11,7 +11,7 @@ const open = (port: number, reusePort: boolean): Promise<ClientListener> =>
     reusePort,
   });
 
-test('two listeners share an address only if both say so', async () => {
+test('two listeners share an address only if both set reusePort', async () => {
   const first = await open(0, true);
   const second = await open(first.port, true);
   expect(second.port).toBe(first.port);

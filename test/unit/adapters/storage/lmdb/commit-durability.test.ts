@@ -1,4 +1,4 @@
-/** What a commit does to the disk, and what a disk that cannot hold it does to a commit. */
+/** The system calls of a commit, and commits on a full disk. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -47,7 +47,7 @@ test('a commit is reported only after its pages and then its meta page are synce
   }
 });
 
-test('a disk that is full does not take the commit, which can be tried again and takes no space; nothing before it is lost', () => {
+test('a commit on a full disk fails, leaves no extra space used, loses no earlier data, and can be retried', () => {
   // The shell's limit on the size of a file, in blocks of 512 or 1024 bytes, stands in for the disk.
   const run = spawnSync(
     'sh',
@@ -63,7 +63,7 @@ test('a disk that is full does not take the commit, which can be tried again and
   expect(done).toBeLessThan(100);
   expect(lines.slice(-5)).toEqual([
     expect.stringMatching(/^no room: commit to .*data\.mdb failed: /),
-    // What it had taken is there for others, the log for instance.
+    // The space that it had taken is free again, for example for the WAL.
     'longer by 0',
     '200: no room',
     '1: done',
@@ -71,7 +71,7 @@ test('a disk that is full does not take the commit, which can be tried again and
   ]);
 });
 
-test('a file that cannot grow takes commits in its free pages, unless they are pinned or scattered', () => {
+test('a file that cannot grow accepts commits into its free pages, unless they are pinned or fragmented', () => {
   const child = join(import.meta.dirname, 'free-pages-child.ts');
   const args = ['-c', 'ulimit -f 8000; exec "$0" "$1" "$2"', process.execPath, child, join(dir, 'data.mdb')];
   const { stdout, stderr } = spawnSync('sh', args, { encoding: 'utf8' });

@@ -1,4 +1,4 @@
-/** Where `snapshot restore` puts a log that has a directory of its own. */
+/** `snapshot restore` with a separate --wal-dir. */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -32,18 +32,18 @@ beforeEach(() => {
 afterEach(() => rmSync(dir, { recursive: true }));
 
 function restore(...flags: readonly string[]): Promise<CommandResult> {
-  const places = ['--data-dir', dataDir, '--wal-dir', walDir];
-  return runQuorate('snapshot', 'restore', join(dir, 'db'), '--skip-hash-check', ...places, ...flags);
+  const directories = ['--data-dir', dataDir, '--wal-dir', walDir];
+  return runQuorate('snapshot', 'restore', join(dir, 'db'), '--skip-hash-check', ...directories, ...flags);
 }
 
-test('takes an empty volume, in which there may be lost+found', async () => {
+test('accepts an empty volume that contains lost+found', async () => {
   mkdirSync(join(walDir, 'lost+found'), { recursive: true });
   expect(await restore()).toMatchObject({ exitCode: 0, error: '' });
   expect(readdirSync(walDir).sort()).toEqual([LOG, 'lost+found']);
   expect(readdirSync(dataDir)).toEqual(['member']);
 });
 
-test.each([LOG, 'notes.txt'])('refuses a directory that holds %s, and leaves it as it is', async (name) => {
+test.each([LOG, 'notes.txt'])('refuses a directory that holds %s, and leaves it unchanged', async (name) => {
   mkdirSync(walDir);
   writeFileSync(join(walDir, name), 'x');
   expect(await restore()).toMatchObject({ exitCode: 1, error: `Error: wal-dir "${walDir}" exists` });
@@ -51,15 +51,15 @@ test.each([LOG, 'notes.txt'])('refuses a directory that holds %s, and leaves it 
   expect(existsSync(dataDir)).toBe(false);
 });
 
-test('refuses a file in its place', async () => {
+test('refuses a path that is a file', async () => {
   writeFileSync(walDir, '');
   expect(await restore()).toMatchObject({ exitCode: 1, error: `Error: wal-dir "${walDir}" exists` });
 });
 
-test('begins again after it was killed, where only its own log is in the way', async () => {
+test('can be repeated after a kill, if the directory holds only its own partial WAL', async () => {
   const work = join(dataDir, 'restore.tmp');
   for (const made of [walDir, join(work, 'member')]) mkdirSync(made, { recursive: true });
-  // As it is between the log and the database getting their names.
+  // The state after the WAL was renamed, and before the database is.
   writeFileSync(join(work, 'wal-dir'), walDir);
   writeFileSync(join(walDir, LOG), 'half of a log');
   writeFileSync(join(walDir, 'notes.txt'), 'x');

@@ -1,4 +1,4 @@
-/** Requests between members, answered by our own endpoints; a real etcd's answers are compared elsewhere. */
+/** Calls between members, served by quorate's own endpoints. Other tests compare with etcd's responses. */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -18,12 +18,12 @@ const MEMBER: Member = {
   isLearner: false,
 };
 
-/** Answers everything, or fails with `error`. */
-class Answering extends RecordingHandler {
+/** Responds to every call, or fails with `error`. */
+class RespondingHandler extends RecordingHandler {
   error: EtcdErrorName | undefined;
   authorization: string | undefined;
 
-  #answer<T>(value: T): Promise<T> {
+  #respond<T>(value: T): Promise<T> {
     return this.error === undefined ? Promise.resolve(value) : Promise.reject(etcdError(this.error));
   }
 
@@ -33,28 +33,28 @@ class Answering extends RecordingHandler {
 
   override promoteMember(_id: bigint, authorization: string | undefined) {
     this.authorization = authorization;
-    return this.#answer([MEMBER]);
+    return this.#respond([MEMBER]);
   }
 
   override hashKv(revision: number) {
     const header = { clusterId: CLUSTER, memberId: 1n, revision: 9, raftTerm: 2, leaderId: 1n };
-    return this.#answer({ header, hash: 77, compactRevision: 3, hashRevision: revision });
+    return this.#respond({ header, hash: 77, compactRevision: 3, hashRevision: revision });
   }
 
   override renewLease({ ID }: { ID: bigint }) {
-    return this.#answer({ header: undefined, ID, TTL: 30 });
+    return this.#respond({ header: undefined, ID, TTL: 30 });
   }
 
   override leaseTimeToLive({ ID }: { ID: bigint }) {
-    return this.#answer({ header: undefined, ID, TTL: 20, grantedTTL: 30, keys: [Uint8Array.of(1)] });
+    return this.#respond({ header: undefined, ID, TTL: 20, grantedTTL: 30, keys: [Uint8Array.of(1)] });
   }
 
   override isDowngradeEnabled() {
-    return this.#answer(true);
+    return this.#respond(true);
   }
 }
 
-describe('calls', () => {
+describe('peer calls', () => {
   const calls = new HttpPeerCalls({ clock: new NodeClock(), clusterId: CLUSTER, dialMs: 300, responseMs: 300 });
   const cleanups: (() => void)[] = [];
 
@@ -63,15 +63,15 @@ describe('calls', () => {
     await stopAll();
   });
 
-  async function member(): Promise<{ urls: string[]; handler: Answering }> {
+  async function member(): Promise<{ urls: string[]; handler: RespondingHandler }> {
     const node = new TestNode({ id: 0xan });
-    const handler = new Answering();
+    const handler = new RespondingHandler();
     await node.transport.listen();
     node.transport.start(handler);
     return { urls: [node.url], handler };
   }
 
-  test('are answered', async () => {
+  test('return the responses of the peer', async () => {
     const { urls, handler } = await member();
     expect(await calls.members(urls)).toMatchObject({
       clusterId: CLUSTER,
@@ -91,13 +91,13 @@ describe('calls', () => {
     expect(await calls.isDowngradeEnabled(urls)).toBe(true);
   });
 
-  test('carry the keys of a lease beyond the limit for other responses', async () => {
+  test('return the keys of a lease even above the size limit of other responses', async () => {
     const { urls, handler } = await member();
     const keys = Array.from({ length: 5 }, () => new Uint8Array(1 << 20));
     handler.leaseTimeToLive = ({ ID }) => Promise.resolve({ header: undefined, ID, TTL: 20, grantedTTL: 30, keys });
-    const patient = new HttpPeerCalls({ clock: new NodeClock(), clusterId: CLUSTER, responseMs: 20_000 });
-    cleanups.push(() => patient.close());
-    expect((await patient.leaseTimeToLive(urls, { ID: 5n, keys: true })).keys.length).toBe(5);
+    const slowCalls = new HttpPeerCalls({ clock: new NodeClock(), clusterId: CLUSTER, responseMs: 20_000 });
+    cleanups.push(() => slowCalls.close());
+    expect((await slowCalls.leaseTimeToLive(urls, { ID: 5n, keys: true })).keys.length).toBe(5);
   });
 
   test.for<[EtcdErrorName, (urls: string[]) => Promise<unknown>]>([
@@ -110,20 +110,20 @@ describe('calls', () => {
     ['Timeout', (urls) => calls.renewLease(urls, 1n)],
     ['LeaseNotFound', (urls) => calls.leaseTimeToLive(urls, { ID: 1n, keys: false })],
     ['Timeout', (urls) => calls.leaseTimeToLive(urls, { ID: 1n, keys: false })],
-  ])('carry %s over', async ([name, call]) => {
+  ])('propagate the error %s', async ([name, call]) => {
     const { urls, handler } = await member();
     handler.error = name;
     await expect(call(urls)).rejects.toThrow(etcdError(name));
   });
 
-  test('another cluster is refused', async () => {
+  test('from another cluster are rejected', async () => {
     const { urls } = await member();
-    const stranger = new HttpPeerCalls({ clock: new NodeClock(), clusterId: 0x99n });
-    await expect(stranger.hashKv(urls, 1)).rejects.toThrow(etcdError('ClusterIDMismatch'));
-    stranger.close();
+    const otherCluster = new HttpPeerCalls({ clock: new NodeClock(), clusterId: 0x99n });
+    await expect(otherCluster.hashKv(urls, 1)).rejects.toThrow(etcdError('ClusterIDMismatch'));
+    otherCluster.close();
   });
 
-  test('an error that has no answer of its own is a failed call, with all that was tried', async () => {
+  test("fail with an error that lists every URL tried if the peer's error has no mapping", async () => {
     const { urls, handler } = await member();
     handler.error = 'NoLeader';
     const dead = `http://127.0.0.1:${await freePort()}`;
@@ -132,18 +132,18 @@ describe('calls', () => {
     await expect(failure).rejects.toThrow(/nonsense: no peer URL; .*ECONNREFUSED.*; .*500/);
   });
 
-  test('go on to the next URL', async () => {
+  test('fall back to the next URL', async () => {
     const { urls } = await member();
     const dead = `http://127.0.0.1:${await freePort()}`;
     expect(await calls.versions([dead, ...urls])).toMatchObject({ server: '3.6.12' });
   });
 
   test.for<[string, number, string]>([
-    ['no JSON', 200, 'hello'],
-    ['another status', 302, '{"etcdserver":"3.6.0"}'],
-    ['more than anybody needs', 200, `"${'x'.repeat(5 << 20)}"`],
-    ['nothing for too long', 0, ''],
-  ])('do not accept %s', async ([, status, body]) => {
+    ['a body that is not JSON', 200, 'hello'],
+    ['an unexpected status', 302, '{"etcdserver":"3.6.0"}'],
+    ['an oversized body', 200, `"${'x'.repeat(5 << 20)}"`],
+    ['a peer that never responds', 0, ''],
+  ])('reject %s', async ([, status, body]) => {
     const server = createServer((_, response) => {
       if (status > 0) response.writeHead(status, { 'X-Etcd-Cluster-ID': '1' }).end(body);
     });
@@ -156,7 +156,7 @@ describe('calls', () => {
     await expect(calls.versions([url])).rejects.toThrow(PeerCallError);
   });
 
-  test('survive that the member closed a connection that was kept open', async () => {
+  test('are retried if the peer has closed an idle connection', async () => {
     let served = 0;
     const server = createServer((_, response) => {
       served++;
@@ -167,7 +167,7 @@ describe('calls', () => {
     cleanups.push(() => void server.close());
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
     await calls.versions([url]);
-    // Closed while the next request is on its way: it goes out before the end of the connection is seen.
+    // The next request is sent before the client notices that the connection was closed.
     server.closeAllConnections();
     expect(await calls.versions([url])).toMatchObject({ server: '3.6.0' });
     expect(served).toBe(2);

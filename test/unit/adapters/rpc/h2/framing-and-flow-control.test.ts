@@ -9,8 +9,8 @@ import { Outbound } from '#adapters/rpc/h2/outbound.ts';
 import { PREFACE } from '#adapters/rpc/h2/protocol.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 
-/** Cuts bytes into random pieces. */
-function* pieces(random: SeededRandom, bytes: Buffer): Generator<Buffer> {
+/** Splits bytes into random chunks. */
+function* chunks(random: SeededRandom, bytes: Buffer): Generator<Buffer> {
   for (let at = 0; at < bytes.length;) {
     const size = random.below(4) === 0 ? 1 + random.below(bytes.length) : 1 + random.below(12);
     yield bytes.subarray(at, at + size);
@@ -22,7 +22,7 @@ const randomBytes = (random: SeededRandom, length: number): Buffer =>
   Buffer.from(Array.from({ length }, () => random.below(256)));
 
 describe('FrameParser', () => {
-  it('finds the same frames however the bytes are cut', () => {
+  it('parses the same frames for any chunk boundaries', () => {
     const random = new SeededRandom(3);
     for (let round = 0; round < 300; round++) {
       const sent: unknown[][] = [];
@@ -42,12 +42,12 @@ describe('FrameParser', () => {
         frame: (type, flags, streamId, buf, start, end) =>
           void seen.push([type, flags, streamId, buf.subarray(start, end).toString('hex')]),
       });
-      for (const piece of pieces(random, Buffer.concat(parts))) parser.feed(piece, () => false);
+      for (const piece of chunks(random, Buffer.concat(parts))) parser.feed(piece, () => false);
       expect(seen).toEqual(sent);
     }
   });
 
-  it('stops when told to', () => {
+  it('stops parsing when the stop callback returns true', () => {
     let seen = 0;
     const parser = new FrameParser({ frame: () => void seen++ });
     parser.feed(Buffer.concat([PREFACE, Buffer.alloc(90)]), () => seen >= 3);
@@ -56,7 +56,7 @@ describe('FrameParser', () => {
 });
 
 describe('MessageAssembler', () => {
-  it('finds the same messages however the bytes are cut', () => {
+  it('assembles the same messages for any chunk boundaries', () => {
     const random = new SeededRandom(5);
     for (let round = 0; round < 300; round++) {
       const sent: [string, boolean][] = [];
@@ -78,7 +78,7 @@ describe('MessageAssembler', () => {
         },
       };
       const assembler = new MessageAssembler(sink, 1000);
-      for (const piece of pieces(random, Buffer.concat(parts))) assembler.feed(piece, 0, piece.length);
+      for (const piece of chunks(random, Buffer.concat(parts))) assembler.feed(piece, 0, piece.length);
       expect(seen).toEqual(sent);
       expect(assembler.isWithinMessage).toBe(false);
       expect(assembler.heldBytes).toBe(0);
@@ -97,7 +97,7 @@ describe('MessageAssembler', () => {
     expect(seen).toEqual(['grpc: received message larger than max (11 vs. 10)']);
   });
 
-  it('does not allocate what a client only announces', () => {
+  it('does not allocate memory for a length that is only announced', () => {
     const assembler = new MessageAssembler({ assembled: () => {}, assemblyFailed: () => {} }, 1e9);
     assembler.feed(Buffer.from([0, 0x3b, 0x9a, 0xca, 0x00, 1, 2, 3]), 0, 8);
     expect(assembler.isWithinMessage).toBe(true);
@@ -115,7 +115,7 @@ function take(outbound: Outbound, bytes: number): Buffer {
 }
 
 describe('Outbound', () => {
-  it('gives out, in any pieces, what was pushed', () => {
+  it('returns the pushed bytes for any read sizes', () => {
     const random = new SeededRandom(9);
     for (let round = 0; round < 200; round++) {
       const outbound = new Outbound();
@@ -139,23 +139,23 @@ describe('Outbound', () => {
     }
   });
 
-  it('does not keep the memory that a short response was cut from', () => {
+  it('copies a short response instead of retaining its larger buffer', () => {
     const outbound = new Outbound();
-    const answers = new SingleKeyResponse();
-    answers.begin({ revision: 7 });
-    const answer = answers.finish({ kvs: [Buffer.alloc(4000, 'a')], count: 1, more: false, revision: 7 });
-    const expected = Buffer.from(answer);
-    expect(answer.buffer.byteLength).toBeGreaterThan(answer.length);
-    outbound.push(answer, undefined);
-    // Only a copy is as it was.
-    answer.fill(0);
+    const responses = new SingleKeyResponse();
+    responses.begin({ revision: 7 });
+    const response = responses.finish({ kvs: [Buffer.alloc(4000, 'a')], count: 1, more: false, revision: 7 });
+    const expected = Buffer.from(response);
+    expect(response.buffer.byteLength).toBeGreaterThan(response.length);
+    outbound.push(response, undefined);
+    // Only a copy is still unchanged.
+    response.fill(0);
     const out = take(outbound, outbound.bytes);
     expect(out.subarray(5).equals(expected)).toBe(true);
   });
 });
 
 describe('FloodGuard', () => {
-  it('fills up again', () => {
+  it('its token bucket refills over time', () => {
     const bucket = new TokenBucket(3, 1000);
     expect([0, 0, 0, 0].map((ms) => bucket.take(ms))).toEqual([true, true, true, false]);
     expect([2, 2, 2].map((ms) => bucket.take(ms))).toEqual([true, true, false]);

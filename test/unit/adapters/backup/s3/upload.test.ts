@@ -10,7 +10,7 @@ async function partsOf(...chunks: readonly Uint8Array[]): Promise<Uint8Array[]> 
     for (const chunk of chunks) {
       const own = Uint8Array.from(chunk);
       yield await Promise.resolve(own);
-      // Whoever made a chunk uses its memory for the next one.
+      // The producer reuses the memory of a chunk for the next one.
       own.fill(0);
     }
   };
@@ -18,7 +18,7 @@ async function partsOf(...chunks: readonly Uint8Array[]): Promise<Uint8Array[]> 
   return parts;
 }
 
-test('chunks of all sizes become parts of one size and a rest', async () => {
+test('chunks of any size are regrouped into fixed-size upload parts and a remainder', async () => {
   const bytes = randomBytes(2 * PART_BYTES + 5);
   const cuts = [0, 1, 100_000, PART_BYTES - 1, PART_BYTES + 1, bytes.length];
   const parts = await partsOf(...cuts.slice(1).map((end, i) => bytes.subarray(cuts[i], end)));

@@ -1,4 +1,4 @@
-/** What a stop leaves in the backup, where the next start may have nothing else. */
+/** What a shutdown writes to the backup, for members whose next start may have no disk. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { silentLogger, type Logger } from '#core/ports/logger.ts';
@@ -7,7 +7,7 @@ import { MemoryStore } from './memory-store.ts';
 import { History, restorableTo, TestMember } from './test-member.ts';
 
 const HOUR_MS = 3600 * 1000;
-/** Longer than a stop waits that need not finish. */
+/** Longer than a shutdown waits if it need not finish the backup. */
 const OUTAGE_MS = 700;
 const LOSS = 'the server stops before its backup is finished: without its disk, the rest is lost';
 
@@ -16,8 +16,13 @@ function recorder(): { errors: string[]; logger: Logger } {
   return { errors, logger: { ...silentLogger, error: (message) => void errors.push(message) } };
 }
 
-/** A member that leads, with some entries. */
-function begin(history: History, store: MemoryStore, finishMs: number, logger: Logger = silentLogger): TestMember {
+/** A leader with some entries. */
+function startLeader(
+  history: History,
+  store: MemoryStore,
+  finishMs: number,
+  logger: Logger = silentLogger,
+): TestMember {
   const settings = { finishMs, intervalMs: HOUR_MS, snapshotMs: HOUR_MS, keepMs: HOUR_MS };
   const member = new TestMember(history, store, { settings, logger });
   history.commit();
@@ -25,15 +30,15 @@ function begin(history: History, store: MemoryStore, finishMs: number, logger: L
   return member;
 }
 
-test('a generation that has just begun gets its first snapshot', async () => {
+test('a shutdown writes the first snapshot of a new generation', async () => {
   const [store, history] = [MemoryStore.reliable(), new History('a')];
-  await begin(history, store, 10_000).writer.stop();
+  await startLeader(history, store, 10_000).writer.stop();
   expect(await restorableTo(store)).toBe(history.last);
 });
 
-test('the snapshot that is being written is waited for, and not written twice', async () => {
+test('a shutdown waits for the snapshot in progress, and does not write it twice', async () => {
   const [store, history] = [MemoryStore.reliable(), new History('a')];
-  const member = begin(history, store, 10_000);
+  const member = startLeader(history, store, 10_000);
   const opening = Promise.withResolvers<void>();
   const open = member.openSnapshot.bind(member);
   let opened = 0;
@@ -57,10 +62,10 @@ test('the snapshot that is being written is waited for, and not written twice', 
 test.each([
   ['the first snapshot', true],
   ['the last entries', false],
-])('a place that is away comes back in time for %s', async (_what, isNew) => {
+])('a shutdown waits for an unreachable destination to return, and writes %s', async (_what, isNew) => {
   const [store, history, { errors, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
   store.isAway = isNew;
-  const member = begin(history, store, 10_000, logger);
+  const member = startLeader(history, store, 10_000, logger);
   if (!isNew) await until('a snapshot', () => Promise.resolve(member.writer.totals.snapshots === 1));
   store.isAway = true;
   history.commit();
@@ -73,20 +78,20 @@ test.each([
   expect(errors).not.toContain(LOSS);
 });
 
-test('a place that stays away is given up on, and the log says so', async () => {
+test('a shutdown gives up on a destination that stays unreachable, and logs an error', async () => {
   const [store, history, { errors, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
   store.isAway = true;
-  const member = begin(history, store, OUTAGE_MS, logger);
+  const member = startLeader(history, store, OUTAGE_MS, logger);
   const startMs = performance.now();
   await member.writer.stop();
   expect(performance.now() - startMs).toBeGreaterThan(OUTAGE_MS - 10);
   expect(errors.filter((line) => line === LOSS)).toHaveLength(1);
 });
 
-test('nobody waits where the disk stays, or another member leads', async () => {
+test('a shutdown does not wait for the destination on a member with a persistent disk, or on a follower', async () => {
   const [store, history, { errors, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
   store.isAway = true;
-  const lasting = begin(history, store, 0, logger);
+  const lasting = startLeader(history, store, 0, logger);
   const follower = new TestMember(history, store, { settings: { finishMs: 60_000 }, logger });
   follower.apply();
   await Promise.all([lasting.writer.stop(), follower.writer.stop()]);

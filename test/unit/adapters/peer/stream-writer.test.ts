@@ -5,11 +5,11 @@ import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { writeBodyPart } from '#adapters/peer/stream-writer.ts';
 
-/** Short parts and long ones take different ways to the socket, and a chunk without bytes would end the body. */
+/** Short and long parts take different paths to the socket, and an empty chunk would end the body. */
 const PARTS = [1, 0, 15, 16, 4000, 4001, 2, 3_000_000, 3, 256].map((length, i) => String(i).repeat(length));
 
 async function serve(isSpread: boolean): Promise<number> {
-  const answer = async (response: ServerResponse) => {
+  const respond = async (response: ServerResponse) => {
     response.flushHeaders();
     const written = [];
     for (const part of PARTS) {
@@ -19,18 +19,21 @@ async function serve(isSpread: boolean): Promise<number> {
     await Promise.all(written);
     response.end();
   };
-  const server = createServer((_, response) => void answer(response));
+  const server = createServer((_, response) => void respond(response));
   onTestFinished(() => void server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return (server.address() as AddressInfo).port;
 }
 
-test.each([false, true])('parts arrive in order; spread over turns: %s', async (isSpread) => {
-  const [response] = await once(get({ host: '127.0.0.1', port: await serve(isSpread), agent: false }), 'response');
-  expect((await text(response)) === PARTS.join('')).toBe(true);
-});
+test.each([false, true])(
+  'body parts arrive in order (written in separate event-loop iterations: %s)',
+  async (isSpread) => {
+    const [response] = await once(get({ host: '127.0.0.1', port: await serve(isSpread), agent: false }), 'response');
+    expect((await text(response)) === PARTS.join('')).toBe(true);
+  },
+);
 
-test('a proxy that speaks HTTP/1.0 gets no chunks', async () => {
+test('an HTTP/1.0 client gets the body without chunked encoding', async () => {
   const socket = connect(await serve(true), '127.0.0.1');
   socket.write('GET / HTTP/1.0\r\n\r\n');
   expect((await text(socket)).split('\r\n\r\n')[1] === PARTS.join('')).toBe(true);

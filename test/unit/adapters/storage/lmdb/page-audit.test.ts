@@ -1,4 +1,4 @@
-/** The write instructions fill any mix of sizes without a gap, and the page audit sees what is wrong. */
+/** The write instructions pack any mix of sizes without gaps, and the page audit detects faults. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(dir, { recursive: true }));
 
-test('one batch of keys and values of all sizes', async () => {
+test('one batch with keys and values of all sizes is stored correctly', async () => {
   const random = new SeededRandom(7);
   const rows = Array.from({ length: 3000 }, (_, i) => ({
     key: Buffer.from(`${i}/`.padEnd(1 + random.below(1023), 'k')),
@@ -44,7 +44,7 @@ test('one batch of keys and values of all sizes', async () => {
   expect(auditPages(path)).toMatchObject({ faults: [], leaked: 0 });
 });
 
-test('random loads neither lose a page nor use one twice', async () => {
+test('random workloads neither leak a page nor use one twice', async () => {
   const random = new SeededRandom(8);
   const backend = openLmdbBackend({ path, noSync: true });
   const audits: PageAudit[] = [];
@@ -68,8 +68,8 @@ test('random loads neither lose a page nor use one twice', async () => {
   expect(Math.max(...audits.map(({ leaked }) => leaked))).toBe(0);
 });
 
-// Found under random loads: the first commit after a defragmentation that freed more than about 250 pages ended the process.
-test('a commit that frees many pages right after a defragmentation', async () => {
+// Regression test: the first commit after a defragmentation crashed if it freed more than about 250 pages.
+test('a commit that frees many pages right after a defragmentation succeeds', async () => {
   const backend = openLmdbBackend({ path, noSync: true });
   const fill = (value: number): Promise<void> =>
     commit(backend, (batch) => {
@@ -83,7 +83,7 @@ test('a commit that frees many pages right after a defragmentation', async () =>
   expect(auditPages(path)).toMatchObject({ faults: [], leaked: 0 });
 });
 
-test('the audit finds a page that is used and free', async () => {
+test('the audit finds a page that is both used and free', async () => {
   const backend = openLmdbBackend({ path });
   for (let round = 0; round < 4; round++) {
     await commit(backend, (batch) => {

@@ -19,6 +19,6 @@ test.each([
   ['/a/...', '/a/...'],
   ['/.well-known/x', '/.well-known/x'],
   ['//evil.example/x', '/evil.example/x'],
-])('%j is %j', (path, expected) => {
+])('cleans the path %j to %j', (path, expected) => {
   expect(cleanPath(path)).toBe(expected);
 });

@@ -1,4 +1,4 @@
-/** The small parts of the transport, each by itself. */
+/** The transport's small components, each in isolation. */
 import type { LookupAddress } from 'node:dns';
 import { describe, expect, test } from 'vitest';
 import { EMPTY } from '#core/base/bytes.ts';
@@ -19,8 +19,8 @@ import { SendQueue } from '#adapters/peer/send-queue.ts';
 import { UrlPicker } from '#adapters/peer/url-picker.ts';
 import { append, heartbeat } from './support/node.ts';
 
-describe('addresses', () => {
-  test('of the four schemes', () => {
+describe('peer addresses', () => {
+  test('are parsed for http, https, unix and unixs', () => {
     expect(parsePeerAddress('http://etcd-0.etcd:2380')).toMatchObject({
       secure: false,
       host: 'etcd-0.etcd',
@@ -45,16 +45,16 @@ describe('addresses', () => {
     'ftp://host:1',
     'host:1',
     'http://a b:1',
-  ])('not %s', (url) => expect(parsePeerAddress(url)).toBeUndefined());
+  ])('reject %s', (url) => expect(parsePeerAddress(url)).toBeUndefined());
 
-  test('are used in turn, each until it fails', () => {
+  test('are tried in order, each until it fails', () => {
     const picker = new UrlPicker(['http://a:1', 'nonsense', 'http://b:2']);
     const first = picker.pick();
     expect(first?.url).toBe('http://a:1');
     expect(picker.pick()).toBe(first);
     if (first !== undefined) {
       picker.failed(first);
-      // Two channels may find out about the same failure.
+      // Two channels may report the same failure.
       picker.failed(first);
     }
     expect(picker.pick()?.url).toBe('http://b:2');
@@ -63,7 +63,7 @@ describe('addresses', () => {
   });
 });
 
-describe('headers', () => {
+describe('peer request headers', () => {
   const self = { id: 0xabn, clusterId: 0xcn, serverVersion: '3.6.12', urls: ['http://a:1', 'http://b:2'] };
   const from = (more: Record<string, string>): Record<string, string> => ({
     'x-server-version': '3.5.0',
@@ -72,7 +72,7 @@ describe('headers', () => {
     ...more,
   });
 
-  test('say who asks', () => {
+  test('identify the sender, its version, its cluster and its URLs', () => {
     expect(requestHeaders(self)).toEqual({
       'X-Server-From': 'ab',
       'X-Server-Version': '3.6.12',
@@ -83,65 +83,69 @@ describe('headers', () => {
   });
 
   test.for<[string, Record<string, string>, string | undefined]>([
-    ['an older minor', {}, undefined],
-    ['a newer minor', { 'x-server-version': '3.9.1' }, undefined],
-    ['a pre-release', { 'x-server-version': '3.7.0-rc.1' }, undefined],
-    ['the oldest', { 'x-server-version': '3.0.0' }, undefined],
-    ['too old', { 'x-server-version': '2.3.8' }, 'incompatible version'],
-    ['no version', { 'x-server-version': '' }, 'incompatible version'],
-    ['nonsense for a version', { 'x-server-version': 'three' }, 'incompatible version'],
-    ['a minimum that this one meets', { 'x-min-cluster-version': '3.6.0' }, undefined],
-    ['a minimum above this one', { 'x-min-cluster-version': '3.7.0' }, 'incompatible version'],
-    ['nonsense for a minimum', { 'x-min-cluster-version': 'x' }, 'incompatible version'],
-    ['another cluster', { 'x-etcd-cluster-id': 'd' }, 'cluster ID mismatch'],
+    ['accepts an older minor version', {}, undefined],
+    ['accepts a newer minor version', { 'x-server-version': '3.9.1' }, undefined],
+    ['accepts a pre-release', { 'x-server-version': '3.7.0-rc.1' }, undefined],
+    ['accepts version 3.0', { 'x-server-version': '3.0.0' }, undefined],
+    ['rejects version 2', { 'x-server-version': '2.3.8' }, 'incompatible version'],
+    ['rejects a missing version', { 'x-server-version': '' }, 'incompatible version'],
+    ['rejects a malformed version', { 'x-server-version': 'three' }, 'incompatible version'],
+    ['accepts a minimum cluster version that this member meets', { 'x-min-cluster-version': '3.6.0' }, undefined],
+    [
+      "rejects a minimum cluster version above this member's",
+      { 'x-min-cluster-version': '3.7.0' },
+      'incompatible version',
+    ],
+    ['rejects a malformed minimum cluster version', { 'x-min-cluster-version': 'x' }, 'incompatible version'],
+    ['rejects another cluster ID', { 'x-etcd-cluster-id': 'd' }, 'cluster ID mismatch'],
     ['padding', { 'x-etcd-cluster-id': '0c' }, 'cluster ID mismatch'],
-  ])('%s', ([, more, expected]) => expect(refusal(self, from(more))).toBe(expected));
+  ])('the compatibility check %s', ([, more, expected]) => expect(refusal(self, from(more))).toBe(expected));
 
-  test('ids are hex of 64 bits', () => {
+  test('IDs are parsed as 64-bit hexadecimal numbers', () => {
     expect(parseHexId('ffffffffffffffff')).toBe(2n ** 64n - 1n);
     for (const text of ['', 'g', '-1', '0x1', '10000000000000000']) expect(parseHexId(text)).toBeUndefined();
   });
 });
 
-describe('names', () => {
-  const pending: { hostname: string; answer: () => void }[] = [];
-  const asked = (names: NameLookup, hostname: string, got: string[]): void =>
+describe('DNS names', () => {
+  const pending: { hostname: string; respond: () => void }[] = [];
+  const lookUp = (names: NameLookup, hostname: string, got: string[]): void =>
     names.lookup(hostname, { all: true }, (_, addresses) => got.push(`${hostname} ${JSON.stringify(addresses)}`));
   const fresh = (): NameLookup => {
     pending.length = 0;
     return new NameLookup((hostname, _, callback) => {
       const addresses: LookupAddress[] = [{ address: `1.1.1.${pending.length}`, family: 4 }];
-      pending.push({ hostname, answer: () => callback(null, addresses) });
+      pending.push({ hostname, respond: () => callback(null, addresses) });
     });
   };
 
-  test('are looked up each time, but once for all that ask meanwhile', () => {
+  test('are not cached, but concurrent lookups of one name are shared', () => {
     const names = fresh();
     const got: string[] = [];
-    asked(names, 'a', got);
-    asked(names, 'a', got);
+    lookUp(names, 'a', got);
+    lookUp(names, 'a', got);
     expect(pending.length).toBe(1);
-    pending[0]?.answer();
+    pending[0]?.respond();
     expect(got).toEqual(Array<string>(2).fill('a [{"address":"1.1.1.0","family":4}]'));
-    asked(names, 'a', got);
-    pending[1]?.answer();
+    lookUp(names, 'a', got);
+    pending[1]?.respond();
     expect(got[2]).toBe('a [{"address":"1.1.1.1","family":4}]');
   });
 
-  test('are looked up two at a time', () => {
+  test('are looked up at most two at a time', () => {
     const names = fresh();
     const got: string[] = [];
-    for (const name of ['a', 'b', 'c', 'd']) asked(names, name, got);
+    for (const name of ['a', 'b', 'c', 'd']) lookUp(names, name, got);
     expect(pending.map(({ hostname }) => hostname)).toEqual(['a', 'b']);
-    pending[1]?.answer();
+    pending[1]?.respond();
     expect(pending.map(({ hostname }) => hostname)).toEqual(['a', 'b', 'c']);
-    for (const { answer } of pending.splice(2, 1)) answer();
-    for (const { answer } of pending.splice(0, 1)) answer();
+    for (const { respond } of pending.splice(2, 1)) respond();
+    for (const { respond } of pending.splice(0, 1)) respond();
     expect(got.map((text) => text[0])).toEqual(['b', 'c', 'a']);
   });
 });
 
-describe('queue', () => {
+describe('SendQueue', () => {
   test('is bounded by count', () => {
     const queue = new SendQueue(3, 1 << 20);
     expect([1, 2, 3, 4].map((commit) => queue.push(heartbeat(1n, 2n, commit)))).toEqual([true, true, true, false]);
@@ -151,7 +155,7 @@ describe('queue', () => {
     expect(queue.size).toBe(0);
   });
 
-  test('is bounded by size, but takes one message of any size', () => {
+  test('is bounded by bytes, but accepts a single message of any size', () => {
     const queue = new SendQueue(100, 1000);
     expect(queue.push(append(1n, 2n, 1, new Uint8Array(5000)))).toBe(true);
     expect(queue.push(append(1n, 2n, 2, EMPTY))).toBe(false);
@@ -162,20 +166,20 @@ describe('queue', () => {
     expect(queue.push(append(1n, 2n, 5, new Uint8Array(800)))).toBe(true);
   });
 
-  test('gives out pieces of a size', () => {
+  test('returns batches of limited size', () => {
     const queue = new SendQueue(100, 1 << 20);
     for (let i = 0; i < 5; i++) queue.push(append(1n, 2n, i, new Uint8Array(1000)));
     expect([1, 2, 3, 4].map(() => queue.take(2500).messages.length)).toEqual([2, 2, 1, 0]);
   });
 });
 
-describe('JSON', () => {
+describe('peer JSON', () => {
   const members: Member[] = [
     { id: 2n ** 64n - 1n, name: 'a "id":5 b', peerURLs: ['http://a:1'], clientURLs: ['http://a:2'], isLearner: false },
     { id: 9n, name: '', peerURLs: ['http://b:1', 'http://c:1'], clientURLs: [], isLearner: true },
   ];
 
-  test('keeps ids beyond 2^53', () => {
+  test('keeps IDs above 2^53 exact', () => {
     const text = membersJson(members);
     expect(text).toContain('"id":18446744073709551615,');
     expect(parseMembers(text)).toMatchObject(members);
@@ -190,7 +194,7 @@ describe('JSON', () => {
     expect(parseHashKv(hashKvJson(hash))).toEqual(hash);
   });
 
-  test('of a hash leaves zeros out', () => {
+  test('omits zero fields of a HashKV response', () => {
     const hash = {
       header: { clusterId: 0n, memberId: 0n, revision: 7, raftTerm: 0, leaderId: 0n },
       hash: 1,
@@ -200,7 +204,7 @@ describe('JSON', () => {
     expect(hashKvJson(hash)).toBe('{"header":{"revision":7},"hash":1}');
   });
 
-  test('of versions names what is not known', () => {
+  test('encodes unknown versions as not_decided and unknown', () => {
     const none = { server: '3.6.12', cluster: undefined, storage: undefined };
     expect(versionsJson(none)).toBe('{"etcdserver":"3.6.12","etcdcluster":"not_decided","storage":"unknown"}');
     expect(parseVersions(versionsJson(none))).toEqual(none);
@@ -211,12 +215,12 @@ describe('JSON', () => {
     });
   });
 
-  test.for(['', 'null', '{', '5', '"x"', '{}', '[5]', '[null]'])('%s is no list of members', (text) => {
+  test.for(['', 'null', '{', '5', '"x"', '{}', '[5]', '[null]'])('%s is rejected as a member list', (text) => {
     expect(() => parseMembers(text)).toThrow(SyntaxError);
   });
 
   test.for(['', 'null', '{"revision":"5"}', '{"revision":1.5}', '{"revision":1e300}'])(
-    '%s names no revision',
+    '%s is rejected as a revision',
     (text) => {
       expect(() => parseRevision(text)).toThrow(SyntaxError);
     },
