@@ -1,4 +1,4 @@
-/** What a case of the benchmark is. */
+/** The interface of a benchmark case. */
 import type { Cluster, ClusterOptions } from './servers/cluster.ts';
 import type { MemberPlace, Server, ServerKind } from './servers/server.ts';
 import type { Usage } from './servers/tool.ts';
@@ -16,16 +16,16 @@ export interface Measurement {
   readonly unit: Unit;
   readonly better: Better;
   readonly value: number;
-  /** The figure that stands for the case in the chart. */
+  /** Whether this figure represents the case in the chart. */
   readonly headline?: boolean;
 }
 
-/** A measurement of which less is better. */
+/** A measurement for which lower is better. */
 export function cost(name: string, value: number, unit: Unit): Measurement {
   return { name, unit, better: 'less', value };
 }
 
-/** A measurement of which more is better. */
+/** A measurement for which higher is better. */
 export function gain(name: string, value: number, unit: Unit): Measurement {
   return { name, unit, better: 'more', value };
 }
@@ -39,29 +39,29 @@ export interface StartServer {
   /** Default: the server that this round measures. */
   readonly kind?: ServerKind;
   readonly onSpawned?: (pid: number) => void;
-  /** Below the case's folder; another name is another, empty data directory. */
+  /** A name below the case's folder. Each name is a separate, initially empty data directory. */
   readonly dataDir?: string;
-  /** Watches the event loop, where there is one. */
+  /** Monitors the event loop, if the server has one. */
   readonly probe?: boolean;
-  /** Besides those that say where it listens and keeps its data. */
+  /** In addition to the flags for addresses and the data directory. */
   readonly flags?: readonly string[];
   /** A command prefix, such as that of a control group. */
   readonly wrapper?: readonly string[];
 }
 
-/** What a case runs with: one round on one server. */
+/** The environment of a case: one round on one server. */
 export interface CaseContext {
   readonly kind: ServerKind;
   readonly sizes: Sizes;
   /** For files of the case; empty at first, removed afterwards. */
   readonly dir: string;
-  /** Whatever still runs when the case has ended is ended. */
+  /** Servers that are still running when the case ends are stopped. */
   start(options?: StartServer): Promise<Server>;
   /** Undefined for a kind that is left out. */
   versionOf(kind: ServerKind): string | undefined;
-  /** A server of this kind in a place of its own; undefined where the benchmark was told to leave that kind out. */
+  /** Starts a server of this kind with the given name and ports. Returns undefined if the run excludes that kind. */
   startAt(kind: ServerKind, place: MemberPlace, flags?: readonly string[]): Promise<Server> | undefined;
-  /** The same for several members that form a cluster, as many as the benchmark was told. */
+  /** Starts a cluster with the number of members that --members sets. */
   startCluster(options?: ClusterOptions): Promise<Cluster>;
   /** Restores a snapshot file into the data directory of this name, with the server's own tool. */
   restore(snapshotFile: string, options?: Pick<StartServer, 'dataDir' | 'wrapper'>): Promise<Usage>;
@@ -82,6 +82,6 @@ export interface BenchCase {
   readonly isOptIn?: boolean;
   /** Added to the time limit of a round, where the options decide how long the case runs. */
   readonly extraTimeMs?: number;
-  /** Rejects when the server answered wrongly or not at all: there is no figure then. */
+  /** Rejects if the server responded incorrectly or not at all. The round then has no figures. */
   run(context: CaseContext): Promise<readonly Measurement[]>;
 }

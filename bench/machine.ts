@@ -1,4 +1,4 @@
-/** What the figures depend on besides the servers. */
+/** Describes the machine, on which the figures also depend. */
 import { closeSync, fdatasyncSync, mkdirSync, openSync, readFileSync, rmSync, writeSync } from 'node:fs';
 import { cpus, loadavg, release, totalmem } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -9,12 +9,12 @@ export interface Machine {
   readonly cores: number;
   readonly memoryGB: number;
   readonly kernel: string;
-  /** Of the data directories. */
+  /** The file system of the data directories. */
   readonly fileSystem: string;
-  /** Median time of appending 4 kB and making it durable, there. */
+  /** The median time to append and sync 4 kB on that file system. */
   readonly fdatasyncMicros: number;
   readonly node: string;
-  /** Processes that wanted to run in the last minute before the benchmark began: above 0, it was not alone. */
+  /** The one-minute load average before the benchmark. Above 0, other processes were running. */
   readonly loadAverageBefore: number;
 }
 

@@ -29,7 +29,7 @@ const nameOf = ({ name, family }: BenchCase): string => family ?? name;
 const names = [...new Set(Object.values(SIZES).flatMap((sizes) => allCases(sizes).map(nameOf)))];
 const clusterNames = [...new Set(clusterCases(SIZES.medium, 3).map(nameOf))];
 const options = parseOptions(process.argv.slice(2), names, clusterNames);
-// A case that was not done in time may have left timers and connections behind.
+// A case that timed out may have left timers and connections behind.
 process.exit(await (options.publishFrom === undefined ? main() : publishFiles(options.publishFrom)));
 
 async function publishFiles(paths: readonly string[]): Promise<number> {
@@ -58,7 +58,7 @@ async function main(): Promise<number> {
   const available = members === 1 ? allCases(sizes, kubernetes) : clusterCases(sizes, members, kubernetes);
   const cases = chooseCases(available, options.only).map((one) => underOptions(one, options));
   const checkout = resolve(options.checkout ?? ROOT);
-  // Not in the system's folder for temporary files, which may be memory: there, a sync costs nothing.
+  // Avoid the system's temporary directory, which may be in memory, where a sync is free.
   const workDir = join(resolve(options.dir ?? join(ROOT, '.cache', 'bench')), `run-${process.pid}`);
   const removeWork = (): void => rmSync(workDir, { recursive: true, force: true });
   process.once('exit', removeWork);

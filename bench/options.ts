@@ -6,27 +6,27 @@ import type { SizeName, Sizes } from './sizes.ts';
 
 export interface BenchOptions {
   readonly size: SizeName;
-  /** What the flags change of that size. */
+  /** The sizes that flags override. */
   readonly overrides: Partial<Sizes>;
   /** Names of cases; undefined for all. */
   readonly only: readonly string[] | undefined;
-  /** Undefined for what the size says. */
+  /** Default: the number that the size specifies. */
   readonly rounds: number | undefined;
-  /** 1: a server alone. More: clusters of that many, with cases of their own. */
+  /** 1 for a single server. A higher number selects the cluster cases. */
   readonly members: number;
   readonly servers: readonly ServerKind[];
-  /** Whether clients, and the members of a cluster, speak TLS. */
+  /** Whether client and peer connections use TLS. */
   readonly tls: boolean;
   /** Whether clients present certificates too. */
   readonly mutualTls: boolean;
   readonly oneCore: boolean;
-  /** So many processes take what they get of the processors meanwhile. */
+  /** The number of busy-looping processes to run meanwhile. */
   readonly busy: number;
   /** Where data directories lie; undefined for a folder on the file system of the repository. */
   readonly dir: string | undefined;
   /** Where the results go; undefined for .cache/bench/results. */
   readonly out: string | undefined;
-  /** Whether README.md and docs/benchmarks.md show the figures from now on. */
+  /** Whether to publish the figures in README.md and docs/benchmarks.md. */
   readonly publish: boolean;
   /** The checkout of quorate to measure; undefined for this one. */
   readonly checkout: string | undefined;
@@ -45,15 +45,15 @@ const GENERAL_OPTIONS = {
   tls: { type: 'boolean', default: false, describe: 'all connections over TLS' },
   mtls: { type: 'boolean', default: false, describe: 'the same with client certificates, as kubeadm sets it up' },
   'one-core': { type: 'boolean', default: false, describe: 'limit the server to one core' },
-  busy: { type: 'number', default: 0, describe: 'so many busy processes beside the servers' },
+  busy: { type: 'number', default: 0, describe: 'number of busy-looping processes to run beside the servers' },
   rounds: { type: 'number', describe: 'how often each case runs on each server' },
   seconds: { type: 'number', describe: 'how long each load is measured' },
   keys: { type: 'number', describe: 'round-trip: how many keys (default: 1000000)' },
   'value-bytes': { type: 'number', describe: 'round-trip: the size of a value (default: 100)' },
-  server: { choices: ['quorate', 'etcd'], describe: 'only this one of the two' },
+  server: { choices: ['quorate', 'etcd'], describe: 'measure only this server' },
   checkout: { type: 'string', describe: 'measure the quorate of another checkout, after npm ci there' },
   baseline: { type: 'string', describe: 'measure such a checkout as a further server in each round' },
-  dir: { type: 'string', describe: 'where data directories go: decides whose disk is measured' },
+  dir: { type: 'string', describe: 'where data directories go, and so which disk is measured' },
   out: { type: 'string', describe: 'where results go' },
   publish: { type: 'boolean', default: false, describe: 'put the figures into README.md and docs/benchmarks.md' },
   'publish-from': { type: 'string', describe: 'publish saved results (.json, separated by commas); measure nothing' },
@@ -114,7 +114,7 @@ const MUTUAL_TLS_CASES = ['kubernetes', 'capacity', 'list-paged'];
 
 type Flags = InferredOptionTypes<typeof GENERAL_OPTIONS & typeof KUBERNETES_OPTIONS>;
 
-/** Prints and ends the process for --help, and for what it does not understand. */
+/** Prints a message and exits for --help and for invalid options. */
 export function parseOptions(
   args: readonly string[],
   caseNames: readonly string[],
@@ -238,7 +238,7 @@ export function underOptions(one: BenchCase, { overrides, mutualTls, oneCore }: 
   };
 }
 
-/** The chosen ones, in their own order; throws for a name that there is not. */
+/** Returns the chosen cases in their defined order. Throws for an unknown name. */
 export function chooseCases<Case extends Pick<BenchCase, 'name' | 'family' | 'isOptIn'>>(
   cases: readonly Case[],
   only: readonly string[] | undefined,

@@ -1,4 +1,4 @@
-/** Runs cases: round by round, one server after the other, never two at once, each with a folder of its own. */
+/** Runs the cases round by round, one server at a time, each in its own folder. */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BenchCase, CaseContext, Measurement } from './case.ts';
@@ -16,53 +16,53 @@ export interface CaseRun {
   readonly failures: readonly { readonly server: Contender; readonly round: number; readonly error: string }[];
 }
 
-export interface RunnerParts {
+export interface RunnerDeps {
   readonly cases: readonly BenchCase[];
   readonly servers: readonly ServerSpec[];
   readonly sizes: Sizes;
   readonly rounds: number;
-  /** Of a cluster, in the cases that start one. */
+  /** The cluster size, for the cases that start a cluster. */
   readonly members: number;
   readonly workDir: string;
   readonly onStep: (what: string) => void;
   readonly onStepDone: (error: string | undefined) => void;
 }
 
-export async function runCases(parts: RunnerParts): Promise<CaseRun[]> {
+export async function runCases(deps: RunnerDeps): Promise<CaseRun[]> {
   const runs: CaseRun[] = [];
-  for (const one of parts.cases) runs.push(await runCase(parts, one));
+  for (const one of deps.cases) runs.push(await runCase(deps, one));
   return runs;
 }
 
-async function runCase(parts: RunnerParts, one: BenchCase): Promise<CaseRun> {
+async function runCase(deps: RunnerDeps, one: BenchCase): Promise<CaseRun> {
   const rounds: Partial<Record<Contender, (readonly Measurement[])[]>> = {};
   const failures: CaseRun['failures'][number][] = [];
-  for (let round = 1; round <= parts.rounds; round++) {
-    for (const spec of parts.servers) {
-      parts.onStep(`${one.name}, round ${round}, ${spec.contender}`);
+  for (let round = 1; round <= deps.rounds; round++) {
+    for (const spec of deps.servers) {
+      deps.onStep(`${one.name}, round ${round}, ${spec.contender}`);
       try {
-        const measurements = await runStep(parts, one, spec);
+        const measurements = await runStep(deps, one, spec);
         (rounds[spec.contender] ??= []).push(measurements);
-        parts.onStepDone(undefined);
+        deps.onStepDone(undefined);
       } catch (error) {
         const text = error instanceof Error ? error.message : String(error);
         failures.push({ server: spec.contender, round, error: text });
-        parts.onStepDone(`${one.name}, round ${round}, ${spec.contender}: ${text}`);
+        deps.onStepDone(`${one.name}, round ${round}, ${spec.contender}: ${text}`);
       }
     }
   }
   return { name: one.name, title: one.title, conditions: one.conditions, rounds, failures };
 }
 
-async function runStep(parts: RunnerParts, one: BenchCase, spec: ServerSpec): Promise<readonly Measurement[]> {
-  const dir = join(parts.workDir, `${one.name}-${spec.contender}`);
+async function runStep(deps: RunnerDeps, one: BenchCase, spec: ServerSpec): Promise<readonly Measurement[]> {
+  const dir = join(deps.workDir, `${one.name}-${spec.contender}`);
   await rm(dir, { recursive: true, force: true });
   await mkdir(dir, { recursive: true });
   const started: (Server | Cluster)[] = [];
   const dataDir = (name = 'data'): string => join(dir, name);
   // In the baseline's round, every quorate member is the baseline.
   const find = (kind: ServerKind): ServerSpec | undefined =>
-    [spec, ...parts.servers].find((server) => server.kind === kind);
+    [spec, ...deps.servers].find((server) => server.kind === kind);
   const specOf = (kind: ServerKind): ServerSpec => {
     const found = find(kind);
     if (found === undefined) throw new Error(`${one.name} needs ${kind}: omit --server`);
@@ -70,7 +70,7 @@ async function runStep(parts: RunnerParts, one: BenchCase, spec: ServerSpec): Pr
   };
   const context: CaseContext = {
     kind: spec.kind,
-    sizes: parts.sizes,
+    sizes: deps.sizes,
     dir,
     dataDir,
     start: async (options = {}) => {
@@ -96,13 +96,13 @@ async function runStep(parts: RunnerParts, one: BenchCase, spec: ServerSpec): Pr
       runTool(spec, ['snapshot', 'restore', file, `--data-dir=${dataDir(options.dataDir)}`], options.wrapper),
     runTool: (kind, args) => runTool(specOf(kind), args),
     startCluster: async (options) => {
-      const cluster = await Cluster.start(spec, dir, parts.members, options);
+      const cluster = await Cluster.start(spec, dir, deps.members, options);
       started.push(cluster);
       return cluster;
     },
   };
   try {
-    return await withinTime(one.run(context), parts.sizes.stepTimeoutMs + (one.extraTimeMs ?? 0));
+    return await withinTime(one.run(context), deps.sizes.stepTimeoutMs + (one.extraTimeMs ?? 0));
   } finally {
     for (const server of started) await server.stop();
     await rm(dir, { recursive: true, force: true });

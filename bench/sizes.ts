@@ -1,12 +1,12 @@
-/** How much each case does. */
+/** The size of each case. */
 export interface Sizes {
   readonly rounds: number;
-  /** How long a load is measured, and how long it runs before. */
+  /** The measured duration of a load, and of its warm-up. */
   readonly loadMs: number;
-  /** How long the machine alone is watched. */
+  /** How long the idle machine is monitored for stalls. */
   readonly standstillMs: number;
   readonly warmupMs: number;
-  /** Longer where one call follows another: V8 compiles what was called often enough, and a few thousand calls per second take long. */
+  /** Sequential loads need a longer warm-up, because V8 optimizes only code that has run often enough. */
   readonly sequentialWarmupMs: number;
   /** Keys that mixed loads spread over. */
   readonly keys: number;
@@ -25,7 +25,7 @@ export interface Sizes {
   readonly pauses: PauseSizes;
   /** Objects of 1 kB that a cluster has when a new member joins it. */
   readonly joinObjects: number;
-  /** How often the leader of a cluster is ended in one round. */
+  /** How often the leader is stopped or killed in one round. */
   readonly leaderEnds: number;
   readonly kubernetes: KubernetesSizes;
   /** A case that takes longer has failed. */
@@ -33,14 +33,14 @@ export interface Sizes {
 }
 
 export interface PauseSizes {
-  /** Keys of the large LIST. */
+  /** The number of keys in the large LIST. */
   readonly keys: number;
-  /** Versions of these keys altogether: what HashKV walks. */
+  /** The total number of versions of these keys, which HashKV scans. */
   readonly revisions: number;
   /** Versions that the compaction removes. */
   readonly compacted: number;
   readonly baselineMs: number;
-  /** Keys that one delete takes, and one lease. */
+  /** The number of keys that one delete, or one lease revocation, removes. */
   readonly deleted: number;
 }
 

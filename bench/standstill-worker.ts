@@ -1,4 +1,7 @@
-/** One thread of standstill.ts: `workerData` is how long, in ms; posts the longest time between two looks at the clock, in ms. */
+/**
+ * A thread of standstill.ts. It polls the clock for `workerData` ms, and posts the longest gap between two reads, in
+ * ms.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 
 const endMs = performance.now() + (workerData as number);

@@ -1,7 +1,6 @@
 /**
- * How long the machine stands still by itself: the longest time for which a thread that only looks at the clock saw no time pass,
- * with one such thread for each core. On a shared machine its other guests take the cores away, and no server can be
- * faster than that.
+ * Measures the machine's own stalls: the longest gap between two clock reads of a polling thread, with one thread per
+ * core. On a shared machine other guests take the cores away, which bounds any server's worst latency.
  */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';

@@ -1,4 +1,6 @@
-/** Figures over a few rounds. Every function refuses an empty list: no measurement is not a measurement of 0. */
+/**
+ * Statistics over a few rounds. Every function rejects an empty list, so that a missing measurement does not become 0.
+ */
 
 export function sorted(values: Iterable<number>): number[] {
   const list = [...values];
@@ -36,7 +38,7 @@ export function spread(values: Iterable<number>): Spread {
 
 export type Better = 'more' | 'less';
 
-/** How many times better `own` is than `other`: above 1 it is better, whichever direction is. */
+/** How many times better `own` is than `other`. Above 1 is better, whether higher or lower values are. */
 export function timesBetter(own: number, other: number, better: Better): number {
   return better === 'more' ? own / other : other / own;
 }

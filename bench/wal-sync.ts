@@ -1,7 +1,7 @@
 /**
- * The measurements behind docs/adr/0001-wal-sync.md: what a durable append costs, by way of writing and by preallocation,
- * and what the log makes of it. Rounds of all variants alternate, and the best round of each counts: other load on the
- * machine can only make it worse.
+ * The measurements behind docs/adr/0001-wal-sync.md: the cost of a durable append, by write method and preallocation,
+ * and the resulting WAL performance. The variants alternate, and the best round of each counts, because other load on
+ * the machine can only make a round worse.
  *
  *   node bench/wal-sync.ts [raw|log|load|read ...]
  */
@@ -34,7 +34,7 @@ function summary(samples: number[]): Latency {
   return { meanUs: samples.reduce((a, b) => a + b, 0) / samples.length, p50Us: at(0.5), p99Us: at(0.99) };
 }
 
-/** The best of the rounds: the highest of a rate, the lowest of a time. */
+/** The best round: the highest rate, or the lowest time. */
 function best(key: string, values: number[]): number {
   return key.endsWith('PerSecond') ? Math.max(...values) : Math.min(...values);
 }
@@ -147,7 +147,7 @@ async function withWal<T>(mode: { fillAhead: boolean }, run: (wal: Wal) => Promi
   }
 }
 
-/** One client that waits for its answer: append, done, a moment for the answer and the next request, and again. */
+/** One sequential client: an append, its completion, and a short pause for the response and the next request. */
 async function log(): Promise<void> {
   for (const size of [300, 3000]) {
     const variants: Record<string, () => Promise<Latency>> = {};
@@ -172,7 +172,7 @@ async function log(): Promise<void> {
   }
 }
 
-/** `clients` at once, each with one put under way, and some work of the main thread for each. */
+/** `clients` concurrent clients with one put in flight each, and some main-thread work per put. */
 async function load(): Promise<void> {
   const WORK_US = 15;
   for (const clients of [2, 4, 16, 64, 500]) {

@@ -1,14 +1,14 @@
 /**
- * Bundles the server into dist, or beside --outfile=<path>. All names begin as that file's; wherever they lie, node_modules must
- * be found from there, for LMDB. docs/adr/0006-start.md says why they are these:
+ * Bundles the server into dist, or beside --outfile=<path>. All output files share that file's prefix. LMDB must be
+ * resolvable from their directory. docs/adr/0006-start.md explains the layout:
  *
- * - quorate.bin: the command, a shell script; yarn would have Node run it if it had another ending, or none
- * - quorate.mjs: what Node starts (src/entry/launch.ts); it reads the next
- * - quorate.library.cjs: what `import 'quorate'` reads, with its types; it reads the next, too
- * - quorate.program-<hash>.js: all of src, and a cache with the code that V8 makes of it
- * - quorate.<group>-<hash>.cjs: packages that are seldom needed, read when they are
+ * - quorate.bin: the command, a shell script; with another extension or none, yarn would run it with Node
+ * - quorate.mjs: Node's entry point (src/entry/launch.ts), which loads the program
+ * - quorate.library.cjs: the target of `import 'quorate'`, with its types; it also loads the program
+ * - quorate.program-<hash>.js: all of src, with V8's code cache
+ * - quorate.<group>-<hash>.cjs: rarely needed packages, loaded on demand
  * - quorate.<worker>-<hash>.js: the entry points of worker threads; src/adapters/platform/bundle-parts.ts loads these and the packages
- * - quorate.file-lock.<machine>.node: what takes file locks (src/adapters/platform/file-lock.ts)
+ * - quorate.file-lock.<machine>.node: the native addon for file locks (src/adapters/platform/file-lock.ts)
  */
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,7 +23,7 @@ import { embeddedUiAssets } from './ui-assets.ts';
 import nodeEnvironment from './node-environment.json' with { type: 'json' };
 import nodeOptions from './node-options.json' with { type: 'json' };
 
-/** Files of src that threads begin with. */
+/** The entry points of worker threads. */
 const WORKERS = [
   'adapters/platform/bcrypt-worker.ts',
   'member/migrate/import-worker.ts',
@@ -55,7 +55,7 @@ const shared = {
   logLevel: 'warning',
 } as const satisfies BuildOptions;
 
-/** All files that went into the bundle; uPlot is in the dashboard, which is built apart. */
+/** All input files of the bundle. uPlot is part of the dashboard, which is built separately. */
 const inputs = new Set(['node_modules/uplot/package.json']);
 
 mkdirSync(outdir, { recursive: true });
@@ -72,7 +72,7 @@ for (const worker of WORKERS) {
     plugins: [builtInModules, latePackages(root)],
     define: { 'import.meta.url': 'quorateUrl' },
   });
-  // As src/adapters/platform/bundle-parts.ts calls it.
+  // The form in which src/adapters/platform/bundle-parts.ts calls it.
   partFiles[part] = writeNamed(part, 'js', `(async function(require,quorateUrl,quorateParts){'use strict';${text}})`);
 }
 const script = await bundled({
@@ -80,7 +80,7 @@ const script = await bundled({
   plugins: [embeddedUiAssets, builtInModules, latePackages(root)],
   define: { 'import.meta.url': 'quorateUrl', PART_FILES: JSON.stringify(partFiles) },
 });
-// As src/entry/load-program.ts calls it.
+// The form in which src/entry/load-program.ts calls it.
 const program = writeNamed(
   'program',
   'js',
@@ -133,7 +133,7 @@ function keepCode(): void {
   if (status !== 0) throw new Error(`the bundle does not serve: ${script} ended with status ${status}`);
 }
 
-/** What takes file locks: a file for each kind of machine. */
+/** Copies the native file-lock addon for each platform. */
 function copyFileLocks(): void {
   const prebuilds = join(root, 'node_modules/fs-native-extensions/prebuilds');
   for (const machine of ['linux-x64', 'linux-arm64', 'darwin-x64', 'darwin-arm64']) {
@@ -142,7 +142,7 @@ function copyFileLocks(): void {
   }
 }
 
-/** The other files' names change with what is in them. */
+/** Removes outdated files, whose names contain a hash of their content. */
 function removeOld(): void {
   for (const file of readdirSync(outdir)) if (file.startsWith(`${name}.`)) rmSync(join(outdir, file));
 }

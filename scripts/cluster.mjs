@@ -1,4 +1,4 @@
-/** `npm run cluster [-- flags]`: sets up what is missing, then runs a cluster on this machine, for people who try it. */
+/** `npm run cluster [-- flags]`: sets up what is missing, then runs a local cluster for trying quorate out. */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import {

@@ -2,7 +2,7 @@
 # Puts etcd, etcdctl and etcdutl 3.5 into <repo>/.cache/etcd/usr/bin, from Debian's packages, without installing anything into
 # the system: apt works on private lists and caches under .cache, and the packages are only unpacked.
 #
-# Run again, it does nothing. ETCD_BIN_DIR=<dir> says that the binaries are there already.
+# A second run does nothing. ETCD_BIN_DIR=<dir> names a directory that already has the binaries.
 # ETCD_SUITES overrides the Debian suites that are tried, DEBIAN_MIRROR the mirror.
 set -euo pipefail
 
@@ -78,7 +78,7 @@ for suite in "${suites[@]}"; do
   (cd "$cache/debs" && apt-get "${apt_options[@]}" -qq download "etcd-server=$version" "etcd-client=$version")
   rm -rf "$cache/unpacked" "$cache/usr"
   for package in "$cache"/debs/*.deb; do dpkg-deb -x "$package" "$cache/unpacked"; done
-  # Moved in one step, so that a half-unpacked set never looks finished.
+  # Move in one step, so that a partial extraction never looks complete.
   mv "$cache/unpacked/usr" "$cache/usr"
   rm -rf "$cache/unpacked" "$cache/debs" "$cache/apt"
   have_all "$bin" || fail "the packages of etcd $version hold no etcd, etcdctl and etcdutl"

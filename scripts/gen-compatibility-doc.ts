@@ -1,4 +1,4 @@
-/** Generates docs/compatibility.md. With --check it writes nothing and fails when the file is not what it would write. */
+/** Generates docs/compatibility.md. With --check it writes nothing, and fails if the file is stale. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
@@ -11,7 +11,7 @@ if (!process.argv.includes('--check')) {
   writeFileSync(FILE, wanted);
 } else if (!existsSync(FILE) || readFileSync(FILE, 'utf8') !== wanted) {
   console.error(
-    'docs/compatibility.md is not what its tables say; run: node_modules/.bin/node scripts/gen-compatibility-doc.ts',
+    'docs/compatibility.md is stale; run: node_modules/.bin/node scripts/gen-compatibility-doc.ts',
   );
   process.exitCode = 1;
 }

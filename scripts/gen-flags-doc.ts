@@ -1,6 +1,6 @@
 /**
  * Generates docs/flags.md from the option table, docs/compatibility.md and docs/command-reference.md. With --check it
- * writes nothing and fails when a file is not what it would write.
+ * writes nothing, and fails if a file is stale.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ if (!process.argv.includes('--check')) {
   writeFileSync(FILE, wanted);
 } else if (!existsSync(FILE) || readFileSync(FILE, 'utf8') !== wanted) {
   console.error(
-    'docs/flags.md is not what the option table says; run: node_modules/.bin/node scripts/gen-flags-doc.ts',
+    'docs/flags.md is stale; run: node_modules/.bin/node scripts/gen-flags-doc.ts',
   );
   process.exitCode = 1;
 }

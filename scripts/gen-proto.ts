@@ -1,6 +1,4 @@
-/**
- * Generates src/core/gen from proto/. With --check it writes nothing and fails when src/core/gen is not what it would write.
- */
+/** Generates src/core/gen from proto/. With --check it writes nothing, and fails if src/core/gen is stale. */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { emitJsonSchema } from './proto/emit-schema.ts';

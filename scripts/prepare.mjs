@@ -1,6 +1,6 @@
 /**
- * Runs when npm installs this folder or makes a package of it, also from a git address: builds what is not there or not fresh.
- * With the Node that npm runs on, since ours need not exist for that machine.
+ * Runs when npm installs or packs this folder, also from a git URL, and builds whatever is missing or stale. It uses
+ * npm's own Node, because the pinned one may not exist for that platform.
  */
 import { ensureBundle } from './setup.mjs';
 

@@ -41,7 +41,7 @@ function makeArchive(arch: string): void {
   process.stdout.write(`${archive}\n`);
 }
 
-/** The packages that run, as the lock file has them, and the pinned Node, for a processor that need not be this one. */
+/** Installs the runtime packages from the lock file, and the pinned Node, for any architecture. */
 function installFor(arch: string): string {
   const dir = join(work, `packages-${arch}`);
   const node = join(dir, 'scripts/node');
@@ -58,7 +58,7 @@ function installFor(arch: string): string {
     '--loglevel=error',
   ];
   run('npm', ['ci', '--omit=dev', ...system], dir);
-  // Not as a part of the project above it.
+  // Install independently of the enclosing project.
   run('npm', ['install', '--no-save', '--no-package-lock', '--prefix', node, ...system], node);
   return dir;
 }

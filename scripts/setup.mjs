@@ -1,6 +1,6 @@
 /**
- * What `npm start` and `npm test` need before anything else: the dependencies of the lock file (among them the Node that runs
- * everything) and the bundle. Plain JavaScript that any Node from 20.10 on can run; says what it does, does nothing twice.
+ * Prepares what `npm start` and `npm test` need: the locked dependencies, including the pinned Node, and the bundle. It
+ * is plain JavaScript for Node 20.10 or later. It prints each step, and skips those that are up to date.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -14,7 +14,7 @@ import nodeOptions from './node-options.json' with { type: 'json' };
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 export const node = join(root, 'node_modules', '.bin', 'node');
 export const bundle = join(root, 'dist', 'quorate.mjs');
-/** What runs the server, and with what in its environment: docs/adr/0004-garbage.md. */
+/** The server's command line and environment; see docs/adr/0004-garbage.md. */
 export const serverCommand = [node, ...nodeOptions, bundle];
 export const serverEnvironment = { ...nodeEnvironment, ...process.env };
 
@@ -69,9 +69,9 @@ function onceFor(path, inputs, result, work) {
 
 export function ensureDependencies() {
   onceFor(join(root, 'node_modules', '.quorate-lock'), [join(root, 'package-lock.json')], node, () => {
-    // What is there already is brought up to date, which takes a fraction of the time.
+    // Updating an existing node_modules is much faster than a clean install.
     const how = existsSync(join(root, 'node_modules')) ? ['install', '--no-save'] : ['ci'];
-    // No package needs its install scripts: native parts come ready-made, Node included.
+    // No package needs its install scripts, because native modules and Node are prebuilt.
     run('installing dependencies', 'npm', [...how, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
     if (!existsSync(node)) {
       say(`there is no ready-made Node for ${process.platform} on ${process.arch} (scripts/node/package.json)`);

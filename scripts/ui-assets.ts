@@ -1,4 +1,4 @@
-/** Builds the dashboard (src/ui) into the few files that a server hands out. */
+/** Builds the dashboard (src/ui) into the few files that a server serves. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { build, type Plugin } from 'esbuild';
@@ -18,7 +18,7 @@ export async function buildUiAssets(): Promise<UiAssets> {
     target: 'es2022',
     // uPlot's licence wants its notice kept.
     legalComments: 'inline',
-    // Nothing but the sources themselves decides what comes out.
+    // Ignore tsconfig.json, so that the output depends only on the sources.
     tsconfigRaw: {},
     logLevel: 'warning',
   });

@@ -116,7 +116,7 @@ async function shoot(page: Page, file: string, colorScheme: 'light' | 'dark', fu
   await page.screenshot({ path: join(out, file), fullPage });
 }
 
-/** Busier and less busy, as people are. */
+/** Varies the load over time. */
 function pauseMs(number: number): number {
   const wave = Math.sin(Date.now() / 1000 / (9 + 4 * number)) + Math.sin(Date.now() / 1000 / 31);
   return 4 + 5 * (1 + wave / 2) * Math.random();
@@ -128,7 +128,7 @@ async function writer(client: RawClient, number: number): Promise<void> {
     const [name, namespace] = [`web-${n % 400}`, `shop-${number}`];
     const labels = { app: 'web', 'pod-template-hash': '6d4cf56db6', 'topology.kubernetes.io/zone': `zone-${n % 3}` };
     const createdSeconds = Math.floor(startedSeconds - 977 * (1 + (n % 400)));
-    // Of another length each time, as what a pod's status says.
+    // Vary the length, as a pod's status does.
     const rest = Buffer.from([0x1a, 100 + (n % 20), ...new Uint8Array(100 + (n % 20))]);
     const managers = [{ manager: 'kubelet', timeSeconds: createdSeconds }];
     const value = storedObject({
@@ -162,7 +162,7 @@ async function reader(client: RawClient, number: number): Promise<void> {
   }
 }
 
-/** As many as three controllers have. */
+/** Opens as many watches as three controllers would. */
 async function watcher(client: RawClient): Promise<void> {
   for (const prefix of ['/registry/pods/', '/registry/events/', '/registry/leases/']) {
     const stream = client.watch();

@@ -1,4 +1,7 @@
-/** What a backup into a folder costs puts: the same load on a server that writes one, and on one that does not, in turns. */
+/**
+ * Measures what a backup to a folder costs puts. The same load alternates between a server with a backup and one
+ * without.
+ */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
@@ -8,8 +11,10 @@ import { measureUnary, type Shape } from './unary.ts';
 
 const MANY: Shape = { connections: 10, streams: 50 };
 const ONE: Shape = { connections: 1, streams: 1 };
-/** Two servers that are alike differ by more than the cost, each for as long as it runs: each turn has servers of its own. */
-const TURNS = 5;
+/**
+ * Two identical servers can differ persistently by more than the backup costs, so each repetition starts new servers.
+ */
+const REPETITIONS = 5;
 
 export const backupCase: BenchCase = {
   name: 'backup',
@@ -17,10 +22,10 @@ export const backupCase: BenchCase = {
   // The case starts ten servers and measures twenty loads.
   extraTimeMs: 180_000,
   run: async (context) => {
-    // etcd writes none.
+    // etcd has no continuous backup.
     if (context.kind === 'etcd') return [];
     const times = { many: [] as number[], one: [] as number[] };
-    for (let turn = 0; turn < TURNS; turn++) {
+    for (let turn = 0; turn < REPETITIONS; turn++) {
       const flags = [`--backup-to=${pathToFileURL(join(context.dir, `backup-${turn}`)).href}`];
       const backedUp = await context.start({ dataDir: `backed-up-${turn}`, flags });
       const plain = await context.start({ dataDir: `plain-${turn}` });

@@ -1,6 +1,6 @@
 /**
- * How long nobody can write when the leader ends: killed, or told to stop. A put every few milliseconds through each of the
- * other members, whether those before it were answered or not, as many clients would make.
+ * Measures the write outage when the leader is killed or stopped. An open-loop client puts through each other member
+ * every few milliseconds.
  */
 import { encodePutRequest } from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
@@ -12,9 +12,9 @@ import { median } from '../statistics.ts';
 import { withClients } from './clients.ts';
 
 const INTERVAL_MS = 5;
-/** So that what is measured is not a cluster that has just started. */
+/** Avoids measuring a cluster that has just started. */
 const BEFORE_MS = 500;
-/** How long puts go on after the first that was acknowledged. */
+/** How long puts continue after the first one is acknowledged. */
 const AFTER_MS = 1000;
 const DEADLINE_MS = 60_000;
 const BODY = grpcFrame(
@@ -49,10 +49,10 @@ function less(name: string, value: number): Measurement {
   return { name, unit: 'ms', better: 'less', value };
 }
 
-/** One end of a leader. */
+/** One loss of the leader. */
 interface Ending {
-  /** When it was told to end, and when its process was gone. */
-  readonly toldMs: number;
+  /** When the leader was signalled, and when its process had exited. */
+  readonly signalledMs: number;
   readonly goneMs: number;
   readonly writes: readonly Write[];
 }
@@ -62,19 +62,19 @@ interface Write {
   readonly acknowledgedMs: number;
 }
 
-/** Of the writes made after the leader was gone, when the first was acknowledged. */
+/** When the first write that was sent after the leader's exit was acknowledged. */
 function firstWriteMs({ goneMs, writes }: Ending): number {
   const after = writes.filter(({ sentMs }) => sentMs >= goneMs).map(({ acknowledgedMs }) => acknowledgedMs - goneMs);
   if (after.length === 0) throw new Error('no write after the leader was gone');
   return Math.min(...after);
 }
 
-function longestGapMs({ toldMs, writes }: Ending): number {
+function longestGapMs({ signalledMs, writes }: Ending): number {
   const times = writes.map(({ acknowledgedMs }) => acknowledgedMs).sort((a, b) => a - b);
   let longest = 0;
   for (let i = 1; i < times.length; i++) {
     const [from, to] = [times[i - 1] as number, times[i] as number];
-    if (to >= toldMs) longest = Math.max(longest, to - from);
+    if (to >= signalledMs) longest = Math.max(longest, to - from);
   }
   return longest;
 }
@@ -110,12 +110,12 @@ async function whileWriting(others: readonly Server[], end: () => Promise<void>)
     const timer = setInterval(() => writers.forEach((client) => write(client, writes)), INTERVAL_MS);
     try {
       await pause(BEFORE_MS);
-      const toldMs = performance.now();
+      const signalledMs = performance.now();
       await end();
       const goneMs = performance.now();
       await untilWritten(writes, goneMs);
       await pause(AFTER_MS);
-      return { toldMs, goneMs, writes };
+      return { signalledMs, goneMs, writes };
     } finally {
       clearInterval(timer);
     }
@@ -130,7 +130,7 @@ function write(client: Client, writes: Write[]): void {
     onMessage: () => {
       writes.push({ sentMs, acknowledgedMs: performance.now() });
     },
-    // A write that was under way when the leader went may fail, on either server.
+    // On either server, a write that was in flight when the leader exited may fail.
     onEnd: () => {},
   });
 }

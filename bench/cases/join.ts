@@ -1,8 +1,7 @@
 /**
- * A new member joins while 5 MB/s are written: how long it takes until it has all that was there, how many snapshots that needed,
- * and what the leader's clients wait for meanwhile. In the column of a server, that server joins one of its own kind and one of
- * the other kind; the latter needs an etcd of the cluster's version. The members show each other certificates, as in every cluster that
- * kubeadm makes.
+ * A new member joins during 5 MB/s of writes. Measures how long it takes to catch up, how many snapshots it needs, and
+ * the latency of the leader's clients. Each server joins a cluster of its own kind and one of the other kind; the
+ * latter needs an etcd binary of the cluster's version. The members use mutual TLS, as in every kubeadm cluster.
  */
 import { get, type IncomingMessage } from 'node:http';
 import { get as getSecurely } from 'node:https';
@@ -21,11 +20,11 @@ import { type MemberPlace, newPlace, peerUrlOf, type Server, type ServerKind } f
 const WRITES_PER_SECOND = 5000;
 const WRITES_EVERY_MS = 20;
 const UNANSWERED_MAX = 2000;
-/** So much of the log that no server has its beginning any more. */
+/** Enough entries that every server has compacted the start of its log. */
 const LOG_ENTRIES = 20_000;
-/** A million objects and what is written meanwhile are more than the default lets in. */
+/** A million objects and the concurrent writes exceed the default quota. */
 const FLAGS = ['--quota-backend-bytes=8589934592'];
-const LOOK_MS = 100;
+const POLL_MS = 100;
 const MEGABYTE = 1e6;
 
 const OBJECTS = new KeySpace('join/');
@@ -95,7 +94,7 @@ async function join(
   }
 }
 
-/** Whether a cluster of quorate takes an etcd of this version in. */
+/** Whether an etcd member of this version can join a quorate cluster. */
 function isRecent(version = ''): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   const [ownMajor = 0, ownMinor = 0] = ETCD_COMPAT_VERSION.split('.').map(Number);
@@ -116,21 +115,21 @@ async function untilFull(port: number, count: number): Promise<void> {
   const client = await Client.open(port);
   try {
     while ((await client.range({ ...OBJECTS.range, countOnly: true, serializable: true })).count < count) {
-      await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
   } finally {
     client.close();
   }
 }
 
-/** Also those that failed. */
+/** Includes failed snapshots. */
 async function snapshotsSent(port: number): Promise<number> {
   const metrics = await metricsOf(port);
   const samples = metrics.matchAll(/^etcd_network_snapshot_send_(?:success|failures)\{[^}]*\} (\S+)$/gm);
   return [...samples].reduce((sum, [, value]) => sum + Number(value), 0);
 }
 
-/** By Node's own client: fetch would have to be told of an authority for the whole process. */
+/** Uses Node's https client, because fetch accepts a CA only for the entire process. */
 function metricsOf(port: number): Promise<string> {
   const ca = clientTls()?.ca;
   return new Promise((resolve, reject) => {
@@ -141,7 +140,7 @@ function metricsOf(port: number): Promise<string> {
   });
 }
 
-/** Puts of 1 kB at a steady rate, whether those before are answered or not, as many clients make them. */
+/** An open-loop writer: puts of 1 kB at a steady rate, without waiting for responses. */
 class Writer {
   latencies = new Latencies();
   readonly #client: Client;
@@ -149,7 +148,7 @@ class Writer {
   #timer: NodeJS.Timeout | undefined;
   #next = 0;
   #unanswered = 0;
-  #answered = 0;
+  #completed = 0;
   #error: unknown;
 
   static async start(port: number): Promise<Writer> {
@@ -162,15 +161,15 @@ class Writer {
     this.#client = client;
   }
 
-  /** Resolves when so many are answered. */
+  /** Resolves when this many puts have completed. */
   async until(count: number): Promise<void> {
-    while (this.#answered < count) {
+    while (this.#completed < count) {
       if (this.#error !== undefined) throw this.#error;
-      await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
   }
 
-  /** What is not answered does not count. */
+  /** Puts that are still pending are not counted. */
   stop(): void {
     clearInterval(this.#timer);
     this.#client.close();
@@ -184,7 +183,7 @@ class Writer {
       this.#client.unary(PATH.put, encodePutRequest({ key, value: this.#value })).then(
         () => {
           this.#unanswered--;
-          this.#answered++;
+          this.#completed++;
           this.latencies.recordMs(performance.now() - startMs);
         },
         (error: unknown) => {
@@ -200,11 +199,11 @@ function zeroIfGone(bytes: Promise<number>): Promise<number> {
   return bytes.catch(() => 0);
 }
 
-/** The most that each server had in memory that no file backs. */
+/** The peak anonymous memory of each server. */
 class PeakMemory {
   readonly #servers: Server[];
   readonly #peaks: number[] = [];
-  readonly #timer = setInterval(() => void this.#look(), LOOK_MS);
+  readonly #timer = setInterval(() => void this.#poll(), POLL_MS);
 
   constructor(...servers: Server[]) {
     this.#servers = servers;
@@ -216,11 +215,11 @@ class PeakMemory {
 
   async stop(): Promise<readonly number[]> {
     clearInterval(this.#timer);
-    await this.#look();
+    await this.#poll();
     return this.#peaks;
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const now = await Promise.all(this.#servers.map(async (server) => server.anonymousBytes()).map(zeroIfGone));
     for (const [at, bytes] of now.entries()) this.#peaks[at] = Math.max(this.#peaks[at] ?? 0, bytes);
   }

@@ -53,10 +53,10 @@ async function run(context: CaseContext, prepare: (client: Client) => Promise<Re
   });
 }
 
-/** The revision that a reply tells; a guard that failed is an error: nobody else writes these objects. */
+/** Returns the revision in a response. A failed guard is an error, because no other client writes these objects. */
 function revisionOf(reply: Uint8Array): number {
   const { succeeded, header } = decodeTxnResponse(reply);
-  if (!succeeded || header === undefined) throw new Error('a guarded write found another revision than it had written');
+  if (!succeeded || header === undefined) throw new Error('a guarded write found a different revision than it had written');
   return header.revision;
 }
 

@@ -1,4 +1,4 @@
-/** Writes of many keys at once, for the case that measures what everybody else waits for meanwhile. */
+/** Writes of many keys at once, for the case that measures the latency of other clients meanwhile. */
 import {
   decodeDeleteRangeResponse,
   encodeDeleteRangeRequest,
@@ -14,15 +14,15 @@ import { withClients } from './clients.ts';
 
 export interface Operation {
   readonly name: string;
-  /** What it needs; not measured. */
+  /** Setup, which is not measured. */
   readonly prepare?: () => Promise<void>;
-  /** Rejects when the server does not do it completely. */
+  /** Rejects if the server does not complete the write. */
   readonly run: (client: Client) => Promise<void>;
 }
 
 const DELETED = new KeySpace('/bench/deleted/');
 const WRITTEN = new KeySpace('/bench/txn/');
-/** etcd's defaults: operations of a txn, and bytes of a request, less what the rest of it takes. */
+/** etcd's default limits: operations per txn, and bytes per request minus the request's overhead. */
 const TXN_OPS = 128;
 const TXN_BYTES = 1_572_864 - 20_000;
 const LEASE_SECONDS = 100_000;
@@ -47,11 +47,11 @@ export function largeWrites(port: number, keys: number): readonly Operation[] {
       name: `DeleteRange of ${many} with prev_kv and a watcher`,
       prepare: () => fill(),
       run: async (client) => {
-        const { told, cancel } = await watchOnce(client, keys * VALUE_BYTES);
+        const { received, cancel } = await watchOnce(client, keys * VALUE_BYTES);
         const request = encodeDeleteRangeRequest({ ...DELETED.range, prevKv: true });
         const { bytes } = await client.drain(PATH.deleteRange, request);
         if (bytes < keys * VALUE_BYTES) throw new Error(`previous values of ${bytes} bytes`);
-        await told;
+        await received;
         cancel();
       },
     },
@@ -88,7 +88,7 @@ function leaseRevoke(port: number, many: string, fill: (lease: bigint) => Promis
       try {
         await client.unary(PATH.leaseRevoke, encodeLeaseRevokeRequest({ ID: lease }));
       } catch (error) {
-        // A server may answer that it took too long, and go on.
+        // A server may respond with a timeout and still complete the write.
         if (!(error instanceof CallError) || error.status !== UNAVAILABLE) throw error;
       }
       const serializable = { ...DELETED.range, countOnly: true, serializable: true };
@@ -98,8 +98,8 @@ function leaseRevoke(port: number, many: string, fill: (lease: bigint) => Promis
 }
 
 interface Watch {
-  /** Resolves with the first response of the size that was asked for. */
-  readonly told: Promise<void>;
+  /** Resolves with the first response of at least the requested size. */
+  readonly received: Promise<void>;
   /** The operations after this one have no watcher. */
   readonly cancel: () => void;
 }
@@ -107,17 +107,17 @@ interface Watch {
 /** Resolves when the watch exists. */
 async function watchOnce(client: Client, bytesMin: number): Promise<Watch> {
   const created = Promise.withResolvers<void>();
-  const told = Promise.withResolvers<void>();
+  const received = Promise.withResolvers<void>();
   const stream = client.open(PATH.watch, {
     collect: false,
     onMessage: (_, lengthBytes) => {
       created.resolve();
-      if (lengthBytes >= bytesMin) told.resolve();
+      if (lengthBytes >= bytesMin) received.resolve();
     },
-    onEnd: (status, text) => told.reject(new Error(`the watch ended with ${status}: ${text}`)),
+    onEnd: (status, text) => received.reject(new Error(`the watch ended with ${status}: ${text}`)),
   });
   client.send(stream, encodeWatchRequest({ createRequest: { ...DELETED.range, prevKv: true } }));
   await created.promise;
   const cancel = (): void => client.send(stream, encodeWatchRequest({ cancelRequest: { watchId: 0n } }));
-  return { told: told.promise, cancel };
+  return { received: received.promise, cancel };
 }

@@ -1,4 +1,4 @@
-/** Keep-alives on one stream for each lease, each sent when the last was answered. */
+/** Keep-alives in a closed loop, on one stream per lease. */
 import { decodeLeaseKeepAliveResponse, encodeLeaseKeepAliveRequest } from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import type { CallHandler, ClientStream } from '../load/client-stream.ts';

@@ -1,7 +1,9 @@
 import type { Measurement } from '../case.ts';
 import { ControlGroup, type Limit } from '../servers/control-group.ts';
 
-/** Calls `measure` with the command prefix of a control group. Skips it, with the reason, if there can be none. */
+/**
+ * Calls `measure` with the command prefix of a control group. If none can be created, skips it and prints the reason.
+ */
 export async function withLimit(
   limit: Limit,
   measure: (wrapper: readonly string[]) => Promise<Measurement[]>,

@@ -1,4 +1,4 @@
-/** LISTs as Kubernetes API servers make them, one after the other on each connection, by h2load. */
+/** LISTs as Kubernetes API servers make them, sent sequentially on each connection by h2load. */
 import {
   decodeRangeResponse,
   encodeRangeRequest,
@@ -18,7 +18,7 @@ import { requestsFor } from './settle.ts';
 
 export const PODS = new KeySpace('/registry/pods/default/pod-');
 const PAGE = 500;
-/** About the size of a real pod. LMDB gives such a value pages of its own, which are read in another way. */
+/** About the size of a real pod. LMDB stores such a value in overflow pages, which take a different read path. */
 const LARGE_OBJECT_BYTES = 5 * OBJECT_BYTES;
 
 export const listCases: readonly BenchCase[] = [
@@ -127,7 +127,7 @@ async function run(
     { name: 'rate', unit: '/s', better: 'more', value: perSecond, headline: true },
     { name: 'p50', unit: 'ms', better: 'less', value: percentile(latenciesMs, 50) },
     { name: 'p99', unit: 'ms', better: 'less', value: percentile(latenciesMs, 99) },
-    // A server that has no such thread may still have one of that number.
+    // A server without such a thread may have an unrelated thread with that number.
     ...(server.kind === 'quorate' && limit === 0
       ? [
           perList('main thread per LIST', after.all - before.all),

@@ -1,4 +1,4 @@
-/** 80 reads to 20 writes of random keys; every reply's status is checked, and of one in 64 the content. */
+/** 80% reads and 20% writes of random keys. Checks the status of every response, and the content of one in 64. */
 import { decodeRangeResponse, encodePutRequest, encodeRangeRequest } from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { type Client, PATH } from '../load/client.ts';

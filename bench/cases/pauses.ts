@@ -1,6 +1,6 @@
 /**
- * What everybody else waits for while one large operation runs: the longest pause of the event loop (quorate), and the
- * slowest put and range of clients that make one after the other (both).
+ * The latency of other clients during one large operation: the longest event-loop pause (quorate), and the slowest put
+ * and range of sequential clients (both servers).
  */
 import {
   encodeDefragmentRequest,
@@ -24,11 +24,11 @@ import { type Operation, largeWrites } from './large-writes.ts';
 const KEYS = new KeySpace('/bench/pauses/');
 const PROBED = new KeySpace('/bench/probe/').key(0);
 const PROBE_INTERVAL_MS = 5;
-/** Before and after the operation, so that its first and last moments count. */
+/** Measured before and after the operation, so that its start and end are covered. */
 const MARGIN_MS = 50;
 const QUIET_MS = 1500;
 
-/** The operation that shows what the machine and the probes themselves do. */
+/** The baseline operation, which shows the noise of the machine and the probes. */
 const IDLE = 'nothing';
 
 export const pausesCase: BenchCase = {
@@ -43,7 +43,7 @@ export const pausesCase: BenchCase = {
   },
 };
 
-/** Writes every key again and again; returns the revision at which to compact so that `compacted` versions go. */
+/** Overwrites every key repeatedly. Returns the revision at which a compaction removes `compacted` versions. */
 async function writeHistory(port: number, { keys, revisions, compacted }: PauseSizes): Promise<number> {
   const [rounds, compactedRounds] = [revisions / keys, compacted / keys];
   if (!Number.isInteger(rounds) || !Number.isInteger(compactedRounds) || compactedRounds >= rounds) {
@@ -163,7 +163,7 @@ function figures(name: string, { tookMs, puts, ranges }: Waits, loop: LoopFigure
   return list;
 }
 
-/** One request after the other, with a short rest in between, until `probes.over`. */
+/** Sends requests sequentially, with a short pause between them, until `probes.over`. */
 async function probe(
   client: Client,
   path: string,

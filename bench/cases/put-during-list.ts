@@ -1,4 +1,4 @@
-/** What a put waits for while others make large LISTs, each client one after the other. */
+/** The latency of puts while other clients make large LISTs sequentially. */
 import { encodePutRequest, encodeRangeRequest } from '#core/gen/rpc.ts';
 import type { BenchCase } from '../case.ts';
 import { PATH, type Client } from '../load/client.ts';
@@ -10,10 +10,10 @@ import { KeySpace, OBJECT_BYTES, seededRandom, valueOf } from '../load/workload.
 import { withClients } from './clients.ts';
 import { PODS } from './list.ts';
 
-/** Outside what is listed, so that every LIST is the same. */
+/** Outside the listed prefix, so that every LIST returns the same. */
 const WRITTEN = new KeySpace('/registry/leases/node-');
 const WRITTEN_KEYS = 100;
-/** For the LISTs to be under way when the measurement begins, and still when it ends. */
+/** Ensures that the LISTs run throughout the measurement. */
 const MARGIN_MS = 300;
 
 export const putDuringListCases: readonly BenchCase[] = [1, 4, 16].map((listers) => ({
@@ -49,7 +49,7 @@ export const putDuringListCases: readonly BenchCase[] = [1, 4, 16].map((listers)
       });
     });
     const [{ summary: listed }, { latencies }] = await Promise.all([lists, puts]);
-    // Each at least its objects: less would be an error, which has no message.
+    // Each response must be at least as large as its objects. An error response has no message.
     const leastBytes = listed.succeeded * sizes.listObjects * OBJECT_BYTES;
     if (listed.succeeded === 0 || listed.dataBytes < leastBytes) {
       throw new Error(`LISTs failed: ${JSON.stringify(listed)}`);

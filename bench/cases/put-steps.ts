@@ -1,6 +1,7 @@
 /**
- * The steps of a single put in a cluster: client, leader, a follower's disk, leader, client. No server tells when each step ends, so calls
- * that take one more step each are timed in turn, and the followers' metrics tell the time of the disk. Means are used because they add up.
+ * Breaks down a single put in a cluster: client, leader, a follower's disk, leader, client. No server reports when each
+ * step ends, so the case times calls that each take one more step, and reads the disk time from the followers' metrics.
+ * It uses means, because they add up.
  */
 import { get as getPlain, type IncomingMessage } from 'node:http';
 import { get as getSecure } from 'node:https';
@@ -36,7 +37,7 @@ async function run(context: CaseContext): Promise<Measurement[]> {
   const meanMicros = async (call: Pick<H2loadRun, 'body' | 'path'>, durationMs = sizes.warmupMs): Promise<number> => {
     const one = { connections: 1, streamsPerConnection: 1, isLogged: false };
     const { summary } = await h2load({ ...call, ...one, port, dir, amount: { durationMs } });
-    // An error has no message, and an answer has a header at least.
+    // An error has no message, and a successful response has at least a header.
     if (summary.dataBytes < 20 * summary.succeeded) throw new Error(`calls of ${call.path} were refused`);
     return 1e6 / summary.requestsPerSecond;
   };
@@ -56,7 +57,7 @@ async function run(context: CaseContext): Promise<Measurement[]> {
   }).map(([name, value]) => ({ name, unit: 'µs', better: 'less', value }));
 }
 
-/** How often the member has synced its log, and how long that took altogether. */
+/** The number and total duration of the member's WAL syncs. */
 async function syncs({ port }: Server): Promise<{ readonly count: number; readonly seconds: number }> {
   const ca = clientTls()?.ca;
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
@@ -68,7 +69,7 @@ async function syncs({ port }: Server): Promise<{ readonly count: number; readon
   const metrics = await text(response);
   const read = (part: string): number => {
     const value = new RegExp(`^etcd_disk_wal_fsync_duration_seconds_${part} (\\S+)$`, 'm').exec(metrics)?.[1];
-    if (value === undefined) throw new Error('the metrics do not tell how long syncs take');
+    if (value === undefined) throw new Error('the metrics lack the duration of WAL syncs');
     return Number(value);
   };
   return { count: read('count'), seconds: read('sum') };

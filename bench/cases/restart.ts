@@ -1,4 +1,4 @@
-/** Restart with many keys on the disk, memory and disk space with them. */
+/** Measures the restart time, memory and disk space of a server with many keys. */
 import { type BenchCase, type CaseContext, MB, type Measurement } from '../case.ts';
 import { Client } from '../load/client.ts';
 import { preload } from '../load/preload.ts';
@@ -8,10 +8,10 @@ import { diskBytes } from '../servers/proc.ts';
 import { median } from '../statistics.ts';
 
 const KEYS = new KeySpace('/bench/restart/');
-/** Written right before a kill: what recovery has to find in the log. */
+/** Written just before a kill, so that recovery has to replay them from the WAL. */
 const RECENT = new KeySpace('/bench/recent/');
 const RECENT_KEYS = 2000;
-/** For what a server does by itself after a load. */
+/** Allows for the server's background work after a load. */
 const QUIET_MS = 1000;
 
 export function restartCase(keys: number): BenchCase {

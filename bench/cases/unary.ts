@@ -100,12 +100,15 @@ export async function measureUnary(
 
 interface Expected {
   readonly total: number;
-  /** Of the one reply that was looked at, which told `revision`. */
+  /** The size of the one response that was inspected, which reported `revision`. */
   readonly replyBytes: number;
   readonly revision: number;
 }
 
-/** h2load does not look at grpc-status; an error has no message, though, so the bytes must be exactly those of `total` answers. */
+/**
+ * h2load ignores grpc-status. But an error has no message, so the byte count must be exactly that of `total` successful
+ * responses.
+ */
 function checkReplies(operation: Operation, expected: Expected, dataBytes: number, revision: number): void {
   const { total, replyBytes } = expected;
   const revisionAfter = expected.revision + (operation === 'put' ? total : 0);

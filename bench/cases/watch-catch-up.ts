@@ -1,4 +1,4 @@
-/** Watchers that begin at an old revision: how fast they get what they missed, and what a put waits for meanwhile. */
+/** Watchers that start at an old revision: how fast they catch up, and the latency of puts meanwhile. */
 import { decodeWatchResponse, encodePutRequest, encodeWatchRequest } from '#core/gen/rpc.ts';
 import type { BenchCase } from '../case.ts';
 import { CallError, type Client, PATH } from '../load/client.ts';
@@ -12,7 +12,7 @@ import { withClients } from './clients.ts';
 import { PODS } from './list.ts';
 
 const WATCHERS = 10;
-/** Outside what is watched. */
+/** Outside the watched prefix. */
 const WRITTEN = new KeySpace('/registry/leases/node-').key(0);
 
 export const watchCatchUpCase: BenchCase = {
@@ -54,7 +54,7 @@ export const watchCatchUpCase: BenchCase = {
   },
 };
 
-/** Resolves when a watch from the first revision on has had this many events. */
+/** Resolves when a watch from the first revision has received this many events. */
 function catchUp(client: Client, expected: number): Promise<void> {
   return new Promise((resolve, reject) => {
     let missing = expected;

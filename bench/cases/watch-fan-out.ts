@@ -1,4 +1,4 @@
-/** One key written, many watchers of it: how many events per second reach them, and how old an event is on arrival. */
+/** One key with many watchers: the events per second that reach them, and the delay of each event. */
 import { getUint32BE } from '#core/base/bytes.ts';
 import { encodePutRequest } from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
@@ -12,7 +12,7 @@ const WATCH_CONNECTIONS = 10;
 const PUTS_UNDER_WAY = 16;
 const PUTS_MIN = 50;
 const PUTS_MAX = 20_000;
-/** Events per second to all watchers together while latency is measured: what both servers do without a backlog. */
+/** The total event rate while latency is measured. Both servers sustain it without a backlog. */
 const PACED_EVENTS_PER_SECOND = 5000;
 const PACED_PUTS_PER_SECOND_MAX = 200;
 const ARRIVAL_DEADLINE_MS = 60_000;
@@ -48,7 +48,7 @@ async function run({ sizes }: CaseContext, clients: readonly Client[], count: nu
   await Promise.all(watchers.map((watcher) => watcher.created));
 
   const puts = Math.min(PUTS_MAX, Math.max(PUTS_MIN, Math.round(sizes.fanOutEvents / count)));
-  // The warm-up: at a fixed low rate nothing would be called often enough.
+  // Warm up with a burst, because a low rate would not trigger JIT compilation.
   await burst(writer, arrivals, count, puts);
   const latencies = await paced(writer, arrivals, count, sizes.warmupMs + sizes.loadMs);
   const perSecond = await burst(writer, arrivals, count, puts);
@@ -59,7 +59,7 @@ async function run({ sizes }: CaseContext, clients: readonly Client[], count: nu
   ];
 }
 
-/** Puts at a fixed rate; the age of each event at each watcher. */
+/** Puts at a fixed rate, and measures the delay of each event at each watcher. */
 async function paced(writer: Client, arrivals: Arrivals, watchers: number, durationMs: number): Promise<Latencies> {
   const perSecond = Math.min(PACED_PUTS_PER_SECOND_MAX, Math.max(1, PACED_EVENTS_PER_SECOND / watchers));
   const intervalMs = 1000 / perSecond;
@@ -81,7 +81,7 @@ async function paced(writer: Client, arrivals: Arrivals, watchers: number, durat
   return latencies;
 }
 
-/** Puts as fast as they go; events per second until the last one has arrived. */
+/** Puts as fast as possible, and returns the events per second until the last one has arrived. */
 async function burst(writer: Client, arrivals: Arrivals, watchers: number, puts: number): Promise<number> {
   const events = puts * watchers;
   const all = arrivals.expect(events, () => {});
@@ -101,7 +101,7 @@ async function write(writer: Client, sequence: number): Promise<void> {
   await writer.unary(PATH.put, encodePutRequest({ key: KEY, value }));
 }
 
-/** The events that all watchers together wait for. */
+/** The events that the watchers still expect. */
 class Arrivals {
   #missing = 0;
   #onEvent: (sequence: number) => void = () => {};

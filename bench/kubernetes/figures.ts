@@ -49,7 +49,7 @@ export function failures(tally: Tally, operation: Operation): Measurement[] {
 interface Counters {
   readonly atMs: number;
   readonly serverCpuSeconds: number;
-  /** Of each quorate member. etcd has no main thread. */
+  /** For each quorate member. etcd has no main thread. */
   readonly mainThreadSeconds: readonly number[];
   readonly generatorCpuSeconds: number;
   readonly device: WriteCounters | undefined;

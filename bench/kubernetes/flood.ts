@@ -1,6 +1,6 @@
 /**
- * Floods a store with objects of one custom resource while the Kubernetes load runs, as a faulty controller would. Measures how
- * soon the usage report names the resource, and holds its totals to a full scan.
+ * Floods a store with objects of one custom resource while the Kubernetes load runs, as a faulty controller would.
+ * Measures how soon the usage report names the resource, and checks its totals against a full scan.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { prefixEnd, successor } from '#core/base/bytes.ts';

@@ -30,7 +30,7 @@ export interface Write {
 /** Merges series in the order of time. Times count from the start of the schedule. */
 export class Schedule {
   readonly resources: readonly Resource[];
-  /** Of all series together. */
+  /** The total rate of all series. */
   readonly perSecond: number;
   readonly #cursors: { readonly series: Series; readonly firstMs: number; taken: number; dueMs: number }[];
 

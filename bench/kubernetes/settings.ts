@@ -58,7 +58,7 @@ export interface Settings extends KubernetesSizes {
   readonly loadFactor: number;
   /** Whether to sample quorate's event loop, which costs its main thread CPU time. */
   readonly loopDelay: boolean;
-  /** Of a pod or a node. */
+  /** The size of a pod or node object. */
   readonly objectBytes: number;
   readonly diskLimit: 'off' | 'on' | 'both';
   readonly lists: boolean;

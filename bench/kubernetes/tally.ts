@@ -9,7 +9,7 @@ export class Tally {
   readonly measuredFromMs: number;
   /** Infinite while a phase without a fixed duration runs. */
   endMs: number;
-  /** Of successful writes, from their scheduled time. */
+  /** The latency of successful writes, from their scheduled time. */
   readonly writes = new Latencies();
   /** From the scheduled time of a put until its event arrives. */
   readonly watchDelays = new Latencies();

@@ -1,30 +1,33 @@
 import { GRPC_PREFIX_BYTES } from './grpc-frame.ts';
 
-/** Hears of one call; nothing after onEnd. */
+/** Receives the events of one call. onEnd is the last. */
 export interface CallHandler {
   /** An encoded response; valid during the call only. Without `collect` its bytes are empty. */
   onMessage(message: Uint8Array, lengthBytes: number): void;
   /** grpc-status; -1 with a reason when the call ended without one. */
   onEnd(status: number, text: string): void;
-  /** Whether messages that come in pieces are put together, which costs a copy. */
+  /** Whether to reassemble messages that span several frames, which costs a copy. */
   readonly collect: boolean;
 }
 
 const NOTHING = Buffer.alloc(0);
 
-/** One call of a connection: puts its response messages together. */
+/** One call on a connection. Reassembles its response messages. */
 export class ClientStream {
   readonly id: number;
   readonly handler: CallHandler;
   sendWindow: number;
   /** Bytes received, less those granted by WINDOW_UPDATE. Negative while a large message arrives. */
   #consumed = 0;
-  /** The message that is under way: its prefix first, then its bytes. */
+  /** The message being received: first its prefix, then its bytes. */
   readonly #prefix = Buffer.alloc(GRPC_PREFIX_BYTES);
   #prefixLength = 0;
   #message: Buffer = NOTHING;
-  /** Where messages are put together. With new memory for each, collecting it would take a whole core from the server under measurement. */
-  #room: Buffer = NOTHING;
+  /**
+   * The reassembly buffer. It is reused, because garbage collection would otherwise take a core from the measured
+   * server.
+   */
+  #assembly: Buffer = NOTHING;
   #messageLength = 0;
   #messageAt = 0;
 
@@ -58,7 +61,7 @@ export class ClientStream {
           continue;
         }
       }
-      at = this.#takePiece(data, at);
+      at = this.#takePartial(data, at);
     }
   }
 
@@ -66,18 +69,18 @@ export class ClientStream {
     const taken = Math.min(GRPC_PREFIX_BYTES - this.#prefixLength, data.length - at);
     for (let i = 0; i < taken; i++) this.#prefix[this.#prefixLength++] = data[at + i] as number;
     if (this.#prefixLength === GRPC_PREFIX_BYTES) {
-      if (this.#prefix[0] !== 0) throw new Error('a compressed message, which nobody asked for');
+      if (this.#prefix[0] !== 0) throw new Error('received a compressed message, which was not requested');
       this.#messageLength = this.#prefix.readUInt32BE(1);
       this.#messageAt = 0;
     }
     return at + taken;
   }
 
-  /** The usual case: all of the message is in this frame. */
+  /** The common case: the entire message is in this frame. */
   #takeWhole(data: Buffer, at: number): boolean {
     const end = at + this.#messageLength;
     if (end > data.length) {
-      this.#message = this.handler.collect ? this.#roomFor(this.#messageLength) : NOTHING;
+      this.#message = this.handler.collect ? this.#bufferFor(this.#messageLength) : NOTHING;
       return false;
     }
     this.#prefixLength = 0;
@@ -85,12 +88,12 @@ export class ClientStream {
     return true;
   }
 
-  #roomFor(bytes: number): Buffer {
-    if (bytes > this.#room.length) this.#room = Buffer.allocUnsafeSlow(Math.max(bytes, 2 * this.#room.length));
-    return this.#room.subarray(0, bytes);
+  #bufferFor(bytes: number): Buffer {
+    if (bytes > this.#assembly.length) this.#assembly = Buffer.allocUnsafeSlow(Math.max(bytes, 2 * this.#assembly.length));
+    return this.#assembly.subarray(0, bytes);
   }
 
-  #takePiece(data: Buffer, at: number): number {
+  #takePartial(data: Buffer, at: number): number {
     const length = Math.min(data.length - at, this.#messageLength - this.#messageAt);
     if (this.handler.collect) data.copy(this.#message, this.#messageAt, at, at + length);
     this.#messageAt += length;

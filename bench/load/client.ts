@@ -35,7 +35,7 @@ export class CallError extends Error {
   }
 }
 
-/** Single calls on one connection, as promises: what a case needs beside its load. */
+/** Promise-based calls on one connection, for what a case does besides its load. */
 export class Client {
   readonly connection: Connection;
 
@@ -51,24 +51,24 @@ export class Client {
     this.connection.close();
   }
 
-  /** The encoded answer to an encoded request. */
+  /** Sends an encoded request and returns the encoded response. */
   unary(path: string, message: Uint8Array): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      let answer: Uint8Array | undefined;
+      let response: Uint8Array | undefined;
       this.connection.call(path, grpcFrame(message), {
         collect: true,
         onMessage: (bytes) => {
-          answer = Uint8Array.from(bytes);
+          response = Uint8Array.from(bytes);
         },
         onEnd: (status, text) => {
-          if (status === 0 && answer !== undefined) resolve(answer);
-          else reject(new CallError(path, status, status === 0 ? 'no answer' : text));
+          if (status === 0 && response !== undefined) resolve(response);
+          else reject(new CallError(path, status, status === 0 ? 'no response' : text));
         },
       });
     });
   }
 
-  /** All of a stream of responses, thrown away: its number of messages and bytes. */
+  /** Reads and discards a response stream. Returns its number of messages and bytes. */
   drain(path: string, message: Uint8Array): Promise<{ messages: number; bytes: number }> {
     return new Promise((resolve, reject) => {
       let messages = 0;
@@ -122,7 +122,7 @@ export class Client {
   /** The store's revision. */
   async revision(): Promise<number> {
     const { header } = await this.range({ key: Uint8Array.of(0), countOnly: true });
-    if (header === undefined) throw new Error('an answer without a header');
+    if (header === undefined) throw new Error('a response without a header');
     return header.revision;
   }
 

@@ -1,4 +1,4 @@
-/** Load with a fixed number of requests under way: each reply makes room for the next request. */
+/** A closed-loop load with a fixed number of requests in flight. Each response triggers the next request. */
 import { performance } from 'node:perf_hooks';
 import type { CallHandler } from './client-stream.ts';
 import { CallError } from './client.ts';
@@ -10,19 +10,19 @@ export interface LoadRequest<Kind extends string> {
   readonly path: string;
   /** A gRPC frame. */
   readonly body: Uint8Array;
-  /** Throws when the reply is not what it has to be. */
+  /** Throws if the response is wrong. */
   readonly check?: (reply: Uint8Array) => void;
 }
 
 export interface ClosedLoop<Kind extends string> {
   readonly connections: readonly Connection[];
   readonly streamsPerConnection: number;
-  /** Longer when not every slot has had two replies by then. */
+  /** Extended until every slot has had two responses. */
   readonly warmupMs: number;
-  /** Longer when there were not as many replies as slots by then. */
+  /** Extended until there have been as many responses as slots. */
   readonly durationMs: number;
   readonly kinds: readonly Kind[];
-  /** The next request of a slot: slots are numbered from 0, one for each request that can be under way. */
+  /** Returns a slot's next request. There is one slot per request in flight, numbered from 0. */
   readonly next: (slot: number) => LoadRequest<Kind>;
 }
 
@@ -35,7 +35,9 @@ export interface LoadResult<Kind extends string> {
   readonly replies: Readonly<Record<Kind, number>>;
 }
 
-/** Rejects with the first reply that is an error or fails its check; otherwise every request sent has been answered. */
+/**
+ * Rejects at the first response that is an error or fails its check. Otherwise resolves once no request is in flight.
+ */
 export async function runClosedLoop<Kind extends string>(loop: ClosedLoop<Kind>): Promise<LoadResult<Kind>> {
   const run = new Run(loop);
   await run.done();
@@ -48,7 +50,7 @@ class Run<Kind extends string> {
   readonly #replies: Record<Kind, number>;
   readonly #slots: number;
   readonly #startedMs = performance.now();
-  /** Both undefined until then. */
+  /** Both are undefined during the warm-up. */
   #measuredFromMs: number | undefined;
   #measuredToMs: number | undefined;
   #warmupReplies = 0;
@@ -84,16 +86,16 @@ class Run<Kind extends string> {
   #issue(slot: Slot<Kind>): void {
     this.#underWay++;
     slot.request = this.loop.next(slot.number);
-    slot.answered = false;
+    slot.completed = false;
     slot.sentMs = performance.now();
     slot.connection.call(slot.request.path, slot.request.body, slot);
   }
 
-  answered(slot: Slot<Kind>, status: number, text: string): void {
+  completed(slot: Slot<Kind>, status: number, text: string): void {
     const { kind, path } = slot.request as LoadRequest<Kind>;
     this.#underWay--;
-    if (status !== 0 || !slot.answered) {
-      this.fail(new CallError(path, status, status === 0 ? 'no answer' : text));
+    if (status !== 0 || !slot.completed) {
+      this.fail(new CallError(path, status, status === 0 ? 'no response' : text));
       return;
     }
     const nowMs = performance.now();
@@ -130,7 +132,7 @@ class Slot<Kind extends string> implements CallHandler {
   readonly #run: Run<Kind>;
   request: LoadRequest<Kind> | undefined;
   sentMs = 0;
-  answered = false;
+  completed = false;
 
   constructor(run: Run<Kind>, connection: Connection, number: number) {
     this.#run = run;
@@ -139,7 +141,7 @@ class Slot<Kind extends string> implements CallHandler {
   }
 
   onMessage(message: Uint8Array): void {
-    this.answered = true;
+    this.completed = true;
     try {
       this.request?.check?.(message);
     } catch (error) {
@@ -148,6 +150,6 @@ class Slot<Kind extends string> implements CallHandler {
   }
 
   onEnd(status: number, text: string): void {
-    this.#run.answered(this, status, text);
+    this.#run.completed(this, status, text);
   }
 }

@@ -1,7 +1,7 @@
 /**
- * One HTTP/2 connection that carries gRPC calls, lean enough that the load generator is not what is measured: frames are
- * written into one buffer per turn of the event loop, responses are cut out of the socket's buffer, and nothing but
- * grpc-status and an error's grpc-message are read from headers.
+ * A minimal HTTP/2 client for gRPC, so that the load generator is not the bottleneck. It batches frames into one write
+ * per event-loop iteration, parses responses in the socket's buffer, and reads only grpc-status and grpc-message from
+ * headers.
  */
 import { connect, type Socket, type TcpNetConnectOpts } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
@@ -14,7 +14,7 @@ import { type CallHandler, ClientStream } from './client-stream.ts';
 
 const PREFACE = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 const DEFAULT_WINDOW_BYTES = 65_535;
-/** As h2load's. */
+/** The same as h2load's. */
 const LARGE_WINDOW_BYTES = 2 ** 30 - 1;
 const PING_PAYLOAD = new Uint8Array(8);
 const READ_BUFFER_BYTES = 256 * 1024;
@@ -39,20 +39,20 @@ export class Connection {
   readonly #unsent: Unsent[] = [];
   #nextStreamId = 1;
   #flushing = false;
-  /** Begins with the #partialBytes of a frame whose rest has not come yet, and has room for the next read behind them. */
+  /** Begins with the #partialBytes of an incomplete frame, followed by space for the next read. */
   readonly #joined = Buffer.allocUnsafeSlow(2 * READ_BUFFER_BYTES);
   #partialBytes = 0;
   #sendWindow = DEFAULT_WINDOW_BYTES;
   #initialSendWindow = DEFAULT_WINDOW_BYTES;
   #maxFrameBytes = 16_384;
   readonly #estimator: BdpEstimator | undefined;
-  /** Of the connection, and of each stream. */
+  /** The window of the connection, and of each stream. */
   #receiveWindow = DEFAULT_WINDOW_BYTES;
   /** Received since the last WINDOW_UPDATE. */
   #consumed = 0;
   #failure: Error | undefined;
 
-  /** Rejects when nobody listens there. */
+  /** Rejects if the connection is refused. */
   static open(port: number, flowControl: FlowControl = 'large'): Promise<Connection> {
     return new Promise((resolve, reject) => {
       let connection: Connection | undefined;
@@ -99,7 +99,7 @@ export class Connection {
     this.#flushSoon();
   }
 
-  /** A call with one request; `body` is a gRPC frame (see grpcFrame). The handler hears of it until its onEnd. */
+  /** Starts a call with one request. `body` is a gRPC frame (see grpcFrame). */
   call(path: string, body: Uint8Array, handler: CallHandler): ClientStream {
     const stream = this.open(path, handler);
     this.send(stream, body, true);
@@ -127,7 +127,7 @@ export class Connection {
     this.#flushSoon();
   }
 
-  /** Resets the stream; its handler hears nothing more. */
+  /** Resets the stream. Its handler is not called again. */
   cancel(stream: ClientStream): void {
     if (!this.#streams.delete(stream.id)) return;
     this.#out.frame(FRAME.rstStream, 0, stream.id, 4);
@@ -160,7 +160,7 @@ export class Connection {
   }
 
   #sendUnsent(): void {
-    // A stream without a window must not hold up the others, but keeps its own order.
+    // A stream without send window must not block the others, but its own data stays in order.
     const stuck = new Set<ClientStream>();
     for (let i = 0; i < this.#unsent.length;) {
       const unsent = this.#unsent[i] as Unsent;
@@ -227,7 +227,7 @@ export class Connection {
           this.#growWindows(this.#estimator.onPingAck(this.#receiveWindow, performance.now()));
         return;
       case FRAME.goaway:
-        throw new Error(`the server said goodbye with code ${payload.readUInt32BE(4)}: ${payload.toString('utf8', 8)}`);
+        throw new Error(`the server sent GOAWAY with code ${payload.readUInt32BE(4)}: ${payload.toString('utf8', 8)}`);
       case FRAME.windowUpdate: {
         const more = payload.readUInt32BE(0);
         if (id === 0) this.#sendWindow += more;

@@ -1,4 +1,4 @@
-/** Numbers of HTTP/2 (RFC 9113 §6). */
+/** HTTP/2 constants (RFC 9113 §6). */
 
 export const FRAME_HEADER_BYTES = 9;
 

@@ -1,4 +1,4 @@
-/** What h2load says: its summary, and its log with a line for each request. */
+/** Parses h2load's output: its summary, and its log with one line per request. */
 
 export interface H2loadSummary {
   readonly requestsPerSecond: number;

@@ -1,4 +1,4 @@
-/** h2load, of Debian's package nghttp2-client: the load of calls that are all alike on one connection. */
+/** Runs h2load (Debian package nghttp2-client), which sends identical calls on each connection. */
 import { spawn, spawnSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -19,28 +19,28 @@ export interface H2loadRun {
   readonly body: Uint8Array;
   readonly connections: number;
   readonly streamsPerConnection: number;
-  /** For its body and log. */
+  /** The directory for the request body and the log. */
   readonly dir: string;
   /** Either a number of requests, all connections together, or a time. */
   readonly amount: { readonly requests: number } | { readonly durationMs: number };
-  /** Writing a line for each request costs h2load a quarter of what it can do: without, it shows the rate of a server that is faster. */
+  /** Logging each request costs h2load 25% of its throughput. Disable it to measure the rate of a faster server. */
   readonly isLogged?: boolean;
 }
 
 export interface H2loadResult {
   readonly summary: H2loadSummary;
-  /** Empty where it was not wanted. */
+  /** Empty unless `isLogged` is set. */
   readonly log: readonly LogEntry[];
 }
 
 const LONGER = 10;
 const ATTEMPTS = 3;
-/** Over TLS: where the time is over before all connections stand, h2load goes on for ever. */
+/** With TLS, h2load never exits if its duration ends before all connections are established. */
 const SECURE_MS_MIN = 1000;
 
 /**
- * Rejects when it saw an error of the transport or of HTTP. A load for a fraction of a second, on a machine that stands still for so
- * long, makes no request at all; then it is made again, each time for ten times as long.
+ * Rejects on a transport or HTTP error. A sub-second load makes no request if the machine stalls for that long; it is
+ * then repeated with ten times the duration.
  */
 export async function h2load(run: H2loadRun): Promise<H2loadResult> {
   let { amount } = run;

@@ -1,7 +1,7 @@
 /**
- * The little of HPACK (RFC 7541) that a load generator needs. Requests use the dynamic table, as real clients do: after the
- * first request of a path a header is one byte. Responses may not use one (the client announces a table of 0 bytes), so
- * that a block can be read without its predecessors, and only for grpc-status and grpc-message.
+ * The subset of HPACK (RFC 7541) that a load generator needs. Requests use the dynamic table, as real clients do, so a
+ * repeated header takes one byte. Responses may not use it (the client announces a table size of 0), so each block can
+ * be searched independently for grpc-status and grpc-message.
  */
 import { huffmanDecode, huffmanDecodedMax } from '#adapters/rpc/h2/huffman.ts';
 
@@ -13,7 +13,7 @@ const NAME = { authority: 1, path: 4, contentType: 31, userAgent: 58 } as const;
 const LITERAL_INDEXED = 0x40;
 const LENGTH_MAX = 126;
 
-/** The header blocks of one connection; what it returns must be sent in the order of the calls. */
+/** Encodes the header blocks of one connection. They must be sent in the order in which they were encoded. */
 export class HeaderEncoder {
   readonly #authority: string;
   /** Headers in the peer's dynamic table, oldest first. Few and small enough never to be evicted from 4,096 bytes. */
@@ -58,7 +58,7 @@ const STATUS_NAMES = [
   Buffer.of(0x88, 0x9a, 0xca, 0xc8, 0xb2, 0x12, 0x34, 0xda, 0x8f),
 ];
 
-/** A block that holds no status that can be read. */
+/** The block's status could not be decoded. */
 export const STATUS_UNKNOWN = -1;
 
 /** The value of grpc-status in a block made without a dynamic table; undefined when it has no such header. */

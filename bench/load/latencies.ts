@@ -2,7 +2,7 @@ import { createHistogram } from 'node:perf_hooks';
 
 const US_MAX = 600_000_000;
 
-/** Latencies of any number of requests in bounded memory, exact to three digits. */
+/** Records any number of latencies in bounded memory, to three significant digits. */
 export class Latencies {
   readonly #histogram = createHistogram({ lowest: 1, highest: US_MAX, figures: 3 });
 
@@ -14,7 +14,7 @@ export class Latencies {
     this.#histogram.record(Math.min(US_MAX, Math.max(1, Math.round(ms * 1000))));
   }
 
-  /** In milliseconds. Throws when nothing was recorded: no measurement is not a fast one. */
+  /** In milliseconds. Throws if nothing was recorded, so that a missing measurement does not look fast. */
   percentileMs(percent: number): number {
     this.#assertAny();
     return this.#histogram.percentile(percent) / 1000;
@@ -31,6 +31,6 @@ export class Latencies {
   }
 
   #assertAny(): void {
-    if (this.count === 0) throw new Error('no request was answered in the measured time');
+    if (this.count === 0) throw new Error('no request completed in the measured time');
   }
 }

@@ -3,7 +3,7 @@ import { FRAME_HEADER_BYTES } from './frames.ts';
 
 const INITIAL_BYTES = 64 * 1024;
 
-/** Bytes on their way to a socket, gathered so that one turn of the event loop makes one write. */
+/** Buffers outgoing bytes, so that each event-loop iteration makes one socket write. */
 export class OutBuffer {
   #buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES);
   #length = 0;
@@ -42,8 +42,9 @@ export class OutBuffer {
   writeTo(socket: Socket): void {
     if (this.#length === 0) return;
     socket.write(this.#buffer.subarray(0, this.#length));
-    // What the kernel has not taken yet is still the socket's, and over TLS that is so after every write. The next bytes go behind it:
-    // a new buffer for each write would stop this process for garbage collections, which would count as the server's latency.
+    // The socket still owns the bytes that the kernel has not taken, which with TLS is the case after every write.
+    // Append after them: a new buffer per write would cause garbage collection pauses, which would count as server
+    // latency.
     if (socket.writableLength > 0) this.#buffer = this.#buffer.subarray(this.#length);
     this.#length = 0;
   }

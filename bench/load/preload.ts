@@ -9,7 +9,7 @@ const PUTS_PER_TXN = 128;
 const TXN_VALUE_BYTES = 1_400_000;
 const CONNECTIONS = 2;
 const TXNS_PER_CONNECTION = 8;
-/** Values are picked from this many: making a million different ones would take longer than writing them. */
+/** The number of distinct values. Generating a million would take longer than writing them. */
 const VALUES = 257;
 const RETRY_MS = 100;
 
@@ -18,9 +18,9 @@ export interface Preload {
   readonly count: number;
   readonly valueBytes: number;
   readonly seed?: number;
-  /** What the keys are attached to. */
+  /** The lease to which the keys are attached. */
   readonly lease?: bigint;
-  /** One at a time and in no order, as Kubernetes writes its objects: neighbours in a LIST are then far apart on the disk. */
+  /** Writes one key at a time in random order, as Kubernetes does. Neighbours in a LIST are then far apart on disk. */
   readonly isScattered?: boolean;
   /** Receives the mod revision of each key. */
   readonly onWritten?: (number: number, revision: number) => void;

@@ -33,13 +33,13 @@ export class Watcher implements CallHandler {
     client.send(client.open(PATH.watch, this), encodeWatchRequest({ createRequest }));
   }
 
-  /** Of the last event; 0 before the first. */
+  /** The mod revision of the last event; 0 before the first. */
   get modRevision(): number {
     return this.#modRevision;
   }
 
   onMessage(message: Uint8Array): void {
-    // The header is skipped. With its 64-bit ids this client would need more for an event than the server does.
+    // Skip the header. Decoding its 64-bit IDs would make the client slower per event than the server.
     const reader = new WireReader(message);
     let created = false;
     let canceled = false;

@@ -58,7 +58,7 @@ export function shuffled(count: number, random: () => number): number[] {
   return [...places.keys()].sort((a, b) => (places[a] as number) - (places[b] as number));
 }
 
-/** Kubernetes' create (`modRevision` 0) and guarded update: put if nobody wrote since, else read what is there. */
+/** Kubernetes' create (`modRevision` 0) and guarded update: puts if the key is unchanged, and otherwise reads it. */
 export function guardedPut(key: Uint8Array, value: Uint8Array, modRevision: number, lease = 0n): TxnRequestInit {
   return {
     compare: [{ result: CompareResult.EQUAL, target: CompareTarget.MOD, key, modRevision }],

@@ -1,4 +1,4 @@
-/** The headline figures of a run as one picture: how many times better or worse than etcd. */
+/** Charts the headline figures of a run as ratios to etcd's. */
 import * as echarts from 'echarts';
 import type { Results, Row } from './results.ts';
 import { verdictOf } from './verdict.ts';
@@ -27,7 +27,7 @@ export function chart(results: Results): string {
       left: 'center',
     },
     grid: { left: 290, right: 60, top: MARGIN_TOP, bottom: MARGIN_BOTTOM },
-    // The bars of a logarithmic axis start at its lower end: the logarithms on a linear one do not.
+    // Plot logarithms on a linear axis, because bars on a logarithmic axis would start at its lower end.
     xAxis: { type: 'value', axisLabel: { formatter: (log: number) => label(2 ** log) }, minInterval: 1 },
     yAxis: { type: 'category', inverse: true, data: rows.map(labelOf), axisTick: { show: false } },
     series: [

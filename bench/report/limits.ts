@@ -3,7 +3,7 @@
 const PAUSE_MS_MAX = 20;
 const RESTART_MS_MAX = 500;
 const MEMORY_MB_MAX = 300;
-/** Beside a server that writes no backup. */
+/** Relative to a server without a backup. */
 const BACKUP_TIMES_MAX: Readonly<Record<string, number>> = { 'time per put, 10 x 50': 1.05, 'p99 of single puts': 1.1 };
 
 type Goal = { readonly case: RegExp; readonly name: RegExp } & (
@@ -29,7 +29,7 @@ const GOALS: readonly Goal[] = [
   { case: /^database-size$/, name: /NOSPACE$/, max: 0 },
 ];
 
-/** The most that this figure may be; undefined where there is no such goal, or where it depends on etcd, which did not run. */
+/** The upper limit for this figure. Undefined if there is none, or if it depends on etcd and etcd did not run. */
 export function limitOf(caseName: string, name: string, etcdMedian?: number): number | undefined {
   const goal = GOALS.find((each) => each.case.test(caseName) && each.name.test(name));
   if (goal !== undefined) {

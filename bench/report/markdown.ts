@@ -3,7 +3,7 @@ import { verdictOf, verdictText } from './verdict.ts';
 
 const COUNTS: ReadonlySet<string> = new Set(['requests', 'watchers']);
 
-/** The results as a page of Markdown: the circumstances, the table, the goals that are missed. */
+/** Renders the results as Markdown: the conditions, the table and the missed goals. */
 export function markdown(results: Results): string {
   const lines = [
     `# Benchmark of ${results.date.slice(0, 10)}${results.members > 1 ? `: clusters of ${results.members} members` : ''}${results.tls === true ? ', over TLS' : ''}`,
@@ -85,7 +85,7 @@ export function figureCell(figure: Figure | undefined, { unit }: Row): string {
   return min === max ? middle : `${middle} (${min}–${max})`;
 }
 
-/** Three digits at least, none that mean nothing. */
+/** Formats a value with at least three significant digits, and no meaningless ones. */
 export function amount(value: number): string {
   if (value === 0) return '0';
   if (value >= 100) return Math.round(value).toLocaleString('en');

@@ -1,4 +1,4 @@
-/** From rounds to a table of figures: what the JSON file holds, and what the table and the chart show. */
+/** Aggregates rounds into the figures that the JSON file, the table and the chart contain. */
 import type { Unit } from '../case.ts';
 import type { Machine } from '../machine.ts';
 import type { CaseRun } from '../runner.ts';
@@ -26,7 +26,7 @@ export interface Row {
   readonly baseline?: Figure;
   /** How many times better quorate's median is than etcd's. The reports show verdictOf() instead. */
   readonly ratio?: number;
-  /** What quorate may need at most, where there is such a goal. */
+  /** The upper limit for quorate's figure, if there is a goal. */
   readonly limit?: number;
 }
 
@@ -35,14 +35,14 @@ export interface Results {
   readonly date: string;
   readonly size: SizeName;
   readonly rounds: number;
-  /** 1: servers alone. */
+  /** 1 for single servers. */
   readonly members: number;
   /** All connections were over TLS. */
   readonly tls?: boolean;
-  /** Processes beside the servers that took what they got of the processors. */
+  /** The number of busy-looping processes that ran beside the servers. */
   readonly busy?: number;
   readonly machine: Machine;
-  /** The longest time for which the idle machine let a thread that wanted to run not run, before and after all cases. */
+  /** The longest scheduling stall of a runnable thread on the idle machine, before and after all cases. */
   readonly standstillMs: { readonly before: number; readonly after: number };
   readonly versions: Readonly<Partial<Record<Contender, string>>>;
   /** The commit that quorate was built from, with a + when files were changed since; empty outside a checkout. */

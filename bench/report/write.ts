@@ -4,7 +4,10 @@ import { chart } from './chart.ts';
 import { markdown } from './markdown.ts';
 import type { Results } from './results.ts';
 
-/** Writes <date>.json (after the date the number of members, where there are several, and `tls`), .md and .svg, without replacing others; returns the path without the ending. */
+/**
+ * Writes <date>.json, .md and .svg without overwriting existing files. The name also includes the number of members, if
+ * several, and `tls`. Returns the path without the extension.
+ */
 export function writeResults(dir: string, results: Results): string {
   mkdirSync(dir, { recursive: true });
   const prefix = results.size === 'smoke' ? 'smoke-' : '';

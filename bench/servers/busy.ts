@@ -1,8 +1,8 @@
-/** Processes that take what processor time they get: a machine on which others run. */
+/** Busy-looping processes that simulate a loaded machine. */
 import { spawn } from 'node:child_process';
 import { killAtExit } from '../../scripts/cluster/member-process.ts';
 
-/** Returns what ends them. */
+/** Returns a function that stops them. */
 export function startBusy(count: number): () => void {
   const children = Array.from({ length: count }, () => {
     const child = spawn(process.execPath, ['-e', 'for (;;);'], { stdio: 'ignore' });

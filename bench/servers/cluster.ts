@@ -14,7 +14,7 @@ export class Cluster extends BaseCluster<Server> {
   readonly #places: readonly MemberPlace[];
   readonly #members: (Server | undefined)[] = [];
 
-  /** Resolves when every member has answered a linearizable range. */
+  /** Resolves when every member has served a linearizable range. */
   static async start(
     spec: ServerSpec,
     dir: string,
@@ -41,7 +41,7 @@ export class Cluster extends BaseCluster<Server> {
     return this.#members.filter((member) => member !== undefined);
   }
 
-  /** Also after endMember: with the same data, on the same ports. */
+  /** After endMember, restarts the member with the same data and ports. */
   async startMember(number: number): Promise<void> {
     const place = this.#places[number] as MemberPlace;
     this.#members[number] = await Server.start(this.#spec, {
@@ -52,7 +52,7 @@ export class Cluster extends BaseCluster<Server> {
     });
   }
 
-  /** Ends a member in this way; resolves with its number when its process is gone. */
+  /** Stops or kills a member, and resolves with its number once its process has exited. */
   async endMember(member: Server, how: 'stop' | 'kill'): Promise<number> {
     const number = this.#members.indexOf(member);
     await member[how]();

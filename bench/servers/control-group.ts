@@ -30,7 +30,7 @@ let created = 0;
 
 export class ControlGroup {
   readonly #dir: string;
-  /** In front of a command. */
+  /** The command prefix that runs a command in the group. */
   readonly wrapper: readonly string[];
 
   private constructor(dir: string) {

@@ -3,14 +3,16 @@ import type { ChildProcess } from 'node:child_process';
 export type LoopProbeRequest = 'reset' | 'read';
 
 export interface LoopFigures {
-  /** The longest time between two turns of the event loop. */
+  /** The longest time between two event-loop iterations. */
   readonly maxMs: number;
   readonly p99Ms: number;
   /** The longest garbage collection on the main thread: part of maxMs, where it may be the cause. */
   readonly collectionMaxMs: number;
-  /** As maxMs, but each time less what the main thread waited for a CPU meanwhile: what it would be on a quiet machine. */
+  /**
+   * Like maxMs, but excluding the time that the main thread waited for a CPU. It estimates maxMs on an idle machine.
+   */
   readonly ownMaxMs: number;
-  /** How long, all together, the main thread could have run but other threads and processes had the CPUs: noise. */
+  /** The total time that the main thread was runnable but waited for a CPU, which is noise. */
   readonly cpuWaitMs: number;
 }
 

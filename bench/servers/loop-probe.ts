@@ -1,12 +1,12 @@
 /**
- * Loaded into the server's process before its own code (--import): watches its event loop and garbage collections, and
- * tells over the process's IPC channel when asked. The server knows nothing of it.
+ * Preloaded into the server's process (--import). Monitors its event loop and garbage collections, and reports over the
+ * IPC channel on request. The server is unaware of it.
  */
 import { openSync, readSync } from 'node:fs';
 import { monitorEventLoopDelay, PerformanceObserver } from 'node:perf_hooks';
 import type { LoopFigures, LoopProbeRequest } from './loop-probe-client.ts';
 
-/** A pause is told up to this much longer than it was: it may begin anywhere between two samples. */
+/** A pause may be overstated by this much, because it can begin anywhere between two samples. */
 const RESOLUTION_MS = 1;
 const NS_PER_MS = 1e6;
 
@@ -15,8 +15,8 @@ const statBytes = Buffer.alloc(128);
 const delay = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
 let collectionMaxMs = 0;
 let cpuWaitedMs = 0;
-/** When the timer ran last, what the main thread had waited for a CPU until then, and the longest turn without that. */
-const turn = { atMs: 0, waitedMs: 0, ownMaxMs: 0 };
+/** The timer's last run, the main thread's CPU wait until then, and the longest iteration excluding CPU wait. */
+const iteration = { atMs: 0, waitedMs: 0, ownMaxMs: 0 };
 new PerformanceObserver((list) => {
   for (const { duration } of list.getEntries()) collectionMaxMs = Math.max(collectionMaxMs, duration);
 }).observe({ entryTypes: ['gc'] });
@@ -27,7 +27,7 @@ process.on('message', (request: LoopProbeRequest) => {
     delay.reset();
     collectionMaxMs = 0;
     cpuWaitedMs = cpuWaitMs();
-    watchTurns();
+    watchIterations();
     process.send?.({});
     return;
   }
@@ -35,7 +35,7 @@ process.on('message', (request: LoopProbeRequest) => {
   const figures: LoopFigures = {
     maxMs: measured ? delay.max / NS_PER_MS : 0,
     p99Ms: measured ? delay.percentile(99) / NS_PER_MS : 0,
-    ownMaxMs: turn.ownMaxMs,
+    ownMaxMs: iteration.ownMaxMs,
     collectionMaxMs,
     cpuWaitMs: cpuWaitMs() - cpuWaitedMs,
   };
@@ -44,21 +44,21 @@ process.on('message', (request: LoopProbeRequest) => {
 
 let isWatching = false;
 
-function watchTurns(): void {
-  turn.atMs = performance.now();
-  turn.waitedMs = cpuWaitMs();
-  turn.ownMaxMs = 0;
+function watchIterations(): void {
+  iteration.atMs = performance.now();
+  iteration.waitedMs = cpuWaitMs();
+  iteration.ownMaxMs = 0;
   if (isWatching) return;
   isWatching = true;
   setInterval(() => {
     const [nowMs, waitedMs] = [performance.now(), cpuWaitMs()];
-    turn.ownMaxMs = Math.max(turn.ownMaxMs, nowMs - turn.atMs - (waitedMs - turn.waitedMs));
-    turn.atMs = nowMs;
-    turn.waitedMs = waitedMs;
+    iteration.ownMaxMs = Math.max(iteration.ownMaxMs, nowMs - iteration.atMs - (waitedMs - iteration.waitedMs));
+    iteration.atMs = nowMs;
+    iteration.waitedMs = waitedMs;
   }, RESOLUTION_MS).unref();
 }
 
-/** Of the main thread, since it began; 0 where the kernel does not count it. */
+/** The main thread's total CPU wait; 0 if the kernel does not count it. */
 function cpuWaitMs(): number {
   if (schedstat === undefined) return 0;
   const length = readSync(schedstat, statBytes, 0, statBytes.length, 0);
@@ -73,5 +73,5 @@ function openSchedstat(): number | undefined {
   }
 }
 
-// The probe is no reason to stay alive.
+// The probe must not keep the process alive.
 process.channel?.unref();

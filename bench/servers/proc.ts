@@ -1,4 +1,4 @@
-/** Figures of the operating system: /proc of Linux, and blocks on disk. */
+/** Operating system statistics: Linux's /proc, and allocated disk blocks. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -37,7 +37,7 @@ export interface CpuSeconds {
   readonly system: number;
 }
 
-/** Of its first thread alone, which in Node runs the event loop. */
+/** The CPU time of the first thread, which runs Node's event loop. */
 export async function mainThreadSeconds(pid: number): Promise<CpuSeconds> {
   return timesOf(await readFile(`/proc/${pid}/task/${pid}/stat`, 'latin1'));
 }

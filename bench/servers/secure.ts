@@ -2,7 +2,7 @@
 import type { CertificateFolder } from '../../test/support/certificates.ts';
 import { useTls } from '../load/client-tls.ts';
 
-/** Clients use it from here on. Returns the flags that servers need for it. */
+/** Enables TLS for all later clients, and returns the flags that servers need. */
 export async function secure(certificates: CertificateFolder, isMutual: boolean): Promise<readonly string[]> {
   const authority = await certificates.authority('bench');
   const issued = await authority.issue('server');

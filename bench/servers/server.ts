@@ -1,4 +1,4 @@
-/** A server under measurement: a process, its data directory, and what the operating system says about both. */
+/** A measured server: its process, its data directory, and their operating system statistics. */
 import { MemberProcess, withoutEtcdVariables } from '../../scripts/cluster/member-process.ts';
 import { freePort } from '../../test/support/free-port.ts';
 import type { ServerKind } from '../../test/support/server-process.ts';
@@ -17,11 +17,11 @@ export interface ServerSpec {
   readonly kind: ServerKind;
   readonly version: string;
   readonly file: string;
-  /** Before the flags; `probe`: with a monitor of the event loop, where there is one. */
+  /** The arguments before the flags. `probe` adds the event-loop monitor, if the server has one. */
   readonly args: (probe: boolean) => readonly string[];
-  /** Of every server of the run. */
+  /** Flags for every server of the run. */
   readonly flags?: readonly string[];
-  /** Those flags let the members of a cluster talk over TLS. */
+  /** Whether those flags enable TLS between members. */
   readonly hasSecurePeers?: boolean;
   readonly env: Readonly<Record<string, string>>;
   /** The command with the offline subcommands: quorate or etcdutl. */
@@ -37,7 +37,7 @@ export interface StartOptions {
   readonly flags?: readonly string[];
   /** A command prefix that ends in exec, so that the server keeps the process id. */
   readonly wrapper?: readonly string[];
-  /** Its place in a cluster; without, it is alone, on ports that are free. */
+  /** The member's name, ports and cluster. Default: a single member on free ports. */
   readonly place?: MemberPlace;
 }
 
@@ -47,9 +47,9 @@ export interface MemberPlace {
   readonly peerPort: number;
   /** As --initial-cluster takes it. */
   readonly initialCluster: string;
-  /** It joins a running cluster, as a learner: it is healthy when it answers serializable ranges. */
+  /** The member joins a running cluster as a learner, and counts as healthy once it serves serializable ranges. */
   readonly isLearner?: boolean;
-  /** The members talk over TLS; the flags say with what. */
+  /** Peer connections use TLS. The flags name the certificates. */
   readonly hasSecurePeers?: boolean;
 }
 
@@ -61,7 +61,7 @@ export class Server {
   readonly kind: ServerKind;
   readonly port: number;
   readonly dataDir: string;
-  /** From starting the process until it had answered a linearizable range. */
+  /** The time from starting the process until it served a linearizable range. */
   readonly healthyMs: number;
   readonly #process: MemberProcess;
   readonly #loop: LoopProbeClient | undefined;
@@ -129,7 +129,7 @@ export class Server {
     return mainThreadSeconds(this.pid);
   }
 
-  /** Runs `work`; with it, the event loop's figures meanwhile, undefined for a server that has no such loop. */
+  /** Runs `work`, and also returns the event-loop figures meanwhile, or undefined if the server has no event loop. */
   async loopDuring<T>(work: () => Promise<T>): Promise<readonly [T, LoopFigures | undefined]> {
     await this.#loop?.reset();
     const result = await work();

@@ -1,4 +1,4 @@
-/** The servers as they are run: with nothing but names and addresses on their command lines. */
+/** How the servers are run: with only names and addresses on their command lines. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -57,13 +57,13 @@ export function sourceCommit(checkout = ROOT): string {
   return commit === '' ? '' : `${commit}${changed ? '+' : ''}`;
 }
 
-/** A real etcd: the one that the tests use, fetched when it is not there. */
+/** The etcd binary that the tests use. It is downloaded if missing. */
 export function etcdSpec(): ServerSpec {
   if (etcdBinDir() === undefined) run('bash', [join(ROOT, 'scripts/fetch-etcd.sh')]);
   const file = etcdToolPath('etcd');
   const { stdout } = spawnSync(file, ['--version'], { encoding: 'utf8' });
   const version = /etcd Version: (\S+)/.exec(stdout)?.[1];
-  if (version === undefined) throw new Error(`${file} does not tell its version`);
+  if (version === undefined) throw new Error(`${file} did not print its version`);
   return { contender: 'etcd', kind: 'etcd', version, file, args: () => [], env: {}, tool: [etcdToolPath('etcdutl')] };
 }
 

@@ -39,7 +39,7 @@ export class UsageSampler {
       const kib = /^RssAnon:\s+(\d+) kB$/m.exec(status)?.[1];
       this.peakBytes = Math.max(this.peakBytes, Number(kib ?? 0) * 1024);
     } catch {
-      // It has just ended.
+      // The process has just exited.
     }
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Keeps the code that V8 makes of the bundle, so that the first start has it: `keep-code.ts <bundle> <program file>`, started with
- * the options of the server, without which V8 refuses the code. It runs a server for a moment, with requests, because V8 makes
- * code only of what is called.
+ * Writes V8's code cache for the bundle, so that even the first start has it: `keep-code.ts <bundle> <program file>`.
+ * It must run with the server's Node options, or V8 rejects the cache. It briefly runs a server with requests, because
+ * V8 compiles only the functions that are called.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';

@@ -1,6 +1,6 @@
 /**
- * The command as a shell script. Package managers link to it, or write a script that runs it, so that it has to find out where
- * it lies; and the first line of a JavaScript file would carry the options of Node only where `env -S` is understood.
+ * The command as a shell script. Package managers link to it or wrap it, so it has to resolve its own location. A
+ * JavaScript file's shebang could pass Node options only where `env -S` is supported.
  */
 import nodeEnvironment from '../node-environment.json' with { type: 'json' };
 import nodeOptions from '../node-options.json' with { type: 'json' };
@@ -8,7 +8,7 @@ import nodeOptions from '../node-options.json' with { type: 'json' };
 /** The `node` on the PATH, whose version is unknown. */
 const ANY_NODE = 'node';
 
-/** `node` and `bundle`: as the script says it, where $dir is its own folder. */
+/** `node` and `bundle` are shell expressions, in which $dir is the script's own folder. */
 export function launcherScript(node: string, bundle: string): string {
   // A Node that is too old rejects the options. Without them it gets far enough for the bundle to name the version it needs.
   const versionCheck = `node --disable-sigusr1 --version >/dev/null 2>&1 || exec node "${bundle}" "$@"\n`;

@@ -1,4 +1,4 @@
-/** The licences of what the bundle contains, and of LMDB, whose packages bring none with their binaries. */
+/** Collects the licences of the bundled packages, and of LMDB, whose binary packages include none. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -18,7 +18,7 @@ export function licencesOf(root: string, inputs: Iterable<string>): string {
     const dir = /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input)?.[0];
     if (dir !== undefined) dirs.add(dir);
   }
-  /** Packages by the text that they have in common. */
+  /** Groups the packages by licence text. */
   const packagesOf = new Map<string, string[]>();
   for (const dir of [...dirs].sort()) {
     const { title, text } = licenceOf(join(root, dir));

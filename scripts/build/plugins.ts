@@ -1,10 +1,10 @@
-/** How the bundle gets at what is not in its main script: Node's own modules, and packages that are seldom needed. */
+/** Bundler plugins for what is outside the main script: Node's built-in modules, and rarely needed packages. */
 import { builtinModules } from 'node:module';
 import type { BuildOptions, Plugin } from 'esbuild';
-// One of the packages below looks for it when it is imported.
+// One of the packages below needs this when it is imported.
 import 'reflect-metadata';
 
-/** Packages that are read when they are first used: what most starts do not need. Those of a line are read together. */
+/** Packages that are loaded on first use, because most starts do not need them. Each group is loaded together. */
 const LATE_PACKAGES = {
   yaml: ['yaml'],
   bcrypt: ['bcryptjs'],
@@ -12,7 +12,7 @@ const LATE_PACKAGES = {
   sockets: ['ws'],
   buckets: ['@aws-sdk/client-s3', '@aws-sdk/credential-provider-node'],
   commands: ['yargs', 'cli-table3', 'cli-progress'],
-  // The first is what the second is built on.
+  // The second package depends on the first.
   certificates: ['reflect-metadata', '@peculiar/x509'],
   grpc: [
     '@grpc/grpc-js',
@@ -23,7 +23,7 @@ const LATE_PACKAGES = {
   ],
 } as const satisfies Record<string, readonly string[]>;
 
-/** Of these, src imports functions at the top of files that every start reads: they are read at the first call instead. */
+/** Files that every start loads import functions from these packages, so loading is deferred to the first call. */
 const CALLED_LATE: ReadonlySet<string> = new Set(['yaml', 'bcryptjs']);
 
 const IDENTIFIER = /^[A-Za-z_$][\w$]*$/;
@@ -41,12 +41,12 @@ export function packageGroups(root: string): readonly { readonly name: string; r
         format: 'cjs',
         // The group is not run by Node's module loader, so it has `require` but no `import()`.
         supported: { 'dynamic-import': false },
-        // ECMAScript modules where a package has both: of those, what nobody uses is left out.
+        // Prefer a package's ECMAScript modules, from which unused code can be removed.
         mainFields: ['module', 'main'],
         // yargs looks for its translations beside itself.
         define: { 'import.meta.url': 'quorateGroupUrl' },
         banner: { js: "const quorateGroupUrl=require('node:url').pathToFileURL(__filename).href;" },
-        // Its other form looks for grpc-js at run time, beside the bundle: a second copy of it, if there is one at all.
+        // Its other build resolves grpc-js at run time beside the bundle, which would give a second copy or none.
         alias: {
           '@opentelemetry/otlp-grpc-exporter-base': `${root}/node_modules/@opentelemetry/otlp-grpc-exporter-base/dist/index.cjs`,
         },
@@ -55,7 +55,7 @@ export function packageGroups(root: string): readonly { readonly name: string; r
   });
 }
 
-/** Puts a small module in the place of each late package. */
+/** Replaces each lazily loaded package with a small stub module. */
 export function latePackages(root: string): Plugin {
   const groupOf = new Map<string, string>();
   for (const [group, packages] of Object.entries(LATE_PACKAGES)) {
@@ -85,8 +85,8 @@ export function latePackages(root: string): Plugin {
 }
 
 /**
- * Node's modules by process.getBuiltinModule, since scripts have no imports; and importing them costs more: one
- * `import 'node:http'` takes 100 ms of CPU time, for parts that nobody uses.
+ * Loads built-in modules with process.getBuiltinModule. Scripts cannot use imports, and imports cost more: `import
+ * 'node:http'` takes 100 ms of CPU time for parts that are never used.
  */
 export const builtInModules: Plugin = {
   name: 'built-in-modules',
@@ -110,7 +110,7 @@ export const builtInModules: Plugin = {
   },
 };
 
-/** Constants, so that a call costs no look-up; those that nobody imports are left out of the bundle. */
+/** Constants avoid a lookup per call, and unused ones are removed from the bundle. */
 function constants(names: readonly string[]): string {
   const lines = names.map((name) => `export const ${name} = /* @__PURE__ */ take(${JSON.stringify(name)});`);
   return ['const take = (name) => loaded[name];', ...lines].join('\n');

@@ -1,4 +1,4 @@
-/** Which members a local cluster has and where: decided by the first start, and kept in the data directory from then on. */
+/** The members and ports of a local cluster. The first start decides them, and stores them in the data directory. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { MemberConfig } from './member-process.ts';
@@ -10,13 +10,13 @@ export interface MemberPlace extends MemberConfig {
 }
 
 export interface LayoutOptions {
-  /** Undefined: as it was before, or the default. */
+  /** If undefined, the stored value or the default. */
   readonly members: number | undefined;
   readonly basePort: number | undefined;
   readonly dataDir: string;
 }
 
-/** As the examples of etcd have it: 2379, 22379, 32379, and one more for peers. */
+/** As in etcd's examples: 2379, 22379 and 32379, with the next port for peers. */
 const FIRST_CLIENT_PORT = 2379;
 const WELL_KNOWN_STEP = 10_000;
 const STEP = 10;
@@ -29,7 +29,7 @@ interface Saved {
   readonly clientPorts: readonly number[];
 }
 
-/** Throws an Error of one line when the options contradict what is in the data directory. */
+/** Throws a one-line error if the options contradict the data directory. */
 export function layout(options: LayoutOptions): MemberPlace[] {
   const { dataDir } = options;
   const path = join(dataDir, FILE);

@@ -1,4 +1,4 @@
-/** A cluster on this machine for people who try it: starts the members, tells how to reach them, stops them together. */
+/** Runs a local cluster for trying quorate out: starts the members, prints their endpoints, and stops them together. */
 import { createServer } from 'node:net';
 import { existsSync } from 'node:fs';
 import { delimiter, join, relative } from 'node:path';
@@ -9,7 +9,7 @@ import { layout, type LayoutOptions, MEMBERS_DEFAULT, MEMBERS_MAX, type MemberPl
 import { initialCluster, MemberProcess } from './member-process.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
-/** A member that died is started again after this, so that there is time to see the others go on. */
+/** A member that died is restarted after this delay, so that the user can see the others continue. */
 const RESTART_MS = 5000;
 const READY_POLL_MS = 50;
 const READY_MS = 60_000;
@@ -40,7 +40,7 @@ function parse(args: readonly string[]): LayoutOptions {
     .usage(
       '$0 [options]\n\nRuns a quorate cluster on this machine. Ctrl-C stops it; the next start goes on with its data.',
     )
-    .option('members', { type: 'number', describe: `how many; ${MEMBERS_DEFAULT} unless told` })
+    .option('members', { type: 'number', describe: `number of members (default: ${MEMBERS_DEFAULT})` })
     .option('base-port', {
       type: 'number',
       describe: "first member's client port; the peer port is the next one, the next member's are 10 higher",
@@ -66,7 +66,7 @@ async function run(places: readonly MemberPlace[]): Promise<number> {
   const stop = { asked: false };
   const asked = new Promise<void>((resolve) => {
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
-      // Also the second time: a terminal and npm both pass the same Ctrl-C on.
+      // Handle repeated signals too, because the terminal and npm both deliver one Ctrl-C.
       process.on(signal, () => {
         stop.asked = true;
         resolve();
@@ -166,7 +166,7 @@ function introduction(members: readonly Member[]): string {
   ].join('\n');
 }
 
-/** What the user can type; undefined when there is none. */
+/** The etcdctl command to suggest; undefined if none is installed. */
 function etcdctl(): string | undefined {
   const onPath = (process.env['PATH'] ?? '').split(delimiter).some((dir) => existsSync(join(dir, 'etcdctl')));
   if (onPath) return 'etcdctl';
@@ -203,7 +203,7 @@ function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Progress on stderr; what is to be pasted on stdout. */
+/** Progress goes to stderr, and the lines to paste go to stdout. */
 function say(text: string): void {
   process.stderr.write(`quorate: ${text}\n`);
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Sees to it that the engine has the image that the Dockerfile begins with: there already, or pulled, or, where no registry can
-# be reached, put together from Debian's packages (libc, a shell, coreutils), this repository's Node, this machine's npm and its
-# certificate authorities. For tests: whoever publishes an image takes the real one.
+# Ensures that the engine has the Dockerfile's base image. If it is missing and no registry is reachable, assembles a
+# substitute from Debian's packages (libc, a shell, coreutils), this repository's Node, and this machine's npm and CA
+# certificates. The substitute is only for tests; publish images built on the real one.
 set -euo pipefail
 
 repo="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
@@ -29,7 +29,7 @@ for part in bin sbin lib lib64; do
   mkdir -p "$root/usr/$part"
   ln -s "usr/$part" "$root/$part"
 done
-# A new machine has no lists yet.
+# A new machine has no package lists yet.
 apt-cache show "${packages[@]}" >/dev/null 2>&1 || apt-get update -qq
 read -r -a wanted <<<"$(apt-cache depends --recurse --no-recommends --no-suggests --no-conflicts --no-breaks --no-replaces \
   --no-enhances "${packages[@]}" | grep '^[a-z]' | sort -u | tr '\n' ' ')"

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Builds the image and prints its size: build-image.sh [<tag> [<argument of docker build> ...]]. It hands over this machine's npm
-# configuration and certificate authorities, as secrets.
+# Builds the image and prints its size: build-image.sh [<tag> [<argument of docker build> ...]]. It passes this
+# machine's npm configuration and CA certificates as build secrets.
 set -euo pipefail
 
 repo="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
 tag="${1:-quorate}"
 docker=docker
-# Of two clients, one may lack BuildKit.
+# If two Docker clients are installed, one may lack BuildKit.
 if ! docker buildx version >/dev/null 2>&1 && [ -x /usr/bin/docker ]; then docker=/usr/bin/docker; fi
 
-# May stay empty, which the bash of macOS takes for unset.
+# The array may stay empty, which macOS's bash treats as unset.
 secrets=()
 npmrc="${NPM_CONFIG_USERCONFIG:-${HOME:-/root}/.npmrc}"
 ca="${NODE_EXTRA_CA_CERTS:-/etc/ssl/certs/ca-certificates.crt}"

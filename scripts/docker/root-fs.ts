@@ -1,7 +1,7 @@
 /**
- * The file system of the image: `node scripts/docker/root-fs.ts <directory>`, within the Dockerfile's build stage, after the
- * bundle is built: Node, the shared libraries that it and LMDB load, env (which the bundle's first line needs), the bundle, and
- * the packages that are not in it.
+ * Assembles the image's file system: `node scripts/docker/root-fs.ts <directory>`. It runs in the Dockerfile's build
+ * stage, after the bundle is built. It copies Node, the shared libraries of Node and LMDB, env (for the bundle's
+ * shebang), the bundle, and the packages outside the bundle.
  */
 import { chmodSync, mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ copyProgram(join(rootFs, 'usr/local/lib/quorate'));
 for (const name of ['quorate', 'etcd']) symlinkSync('../lib/quorate/quorate.mjs', join(rootFs, 'usr/local/bin', name));
 writeSystemFiles();
 
-/** What this process has loaded, its loader among it. */
+/** The shared libraries that this process has loaded, including the dynamic loader. */
 function sharedLibraries(): string[] {
   const report = process.report.getReport() as { readonly sharedObjects: readonly string[] };
   return report.sharedObjects.filter(

@@ -7,14 +7,14 @@ export const repo = join(import.meta.dirname, '../..');
 /** A failure that the user sees as a message, without a stack. */
 export class CommandFailed extends Error {}
 
-/** What it printed; throws CommandFailed with it when it fails. */
+/** Returns the command's output. Throws CommandFailed with that output if it fails. */
 export function run(command: string, args: readonly string[]): string {
   const { status, error, stdout, stderr } = spawnSync(command, args, { cwd: repo, encoding: 'utf8' });
   if (status === 0) return stdout.trim();
   throw new CommandFailed(`${command} ${args.join(' ')}: ${error?.message ?? `${stdout}${stderr}`.trim()}`);
 }
 
-/** With its own words on the terminal. */
+/** Runs the command with its output on the terminal. */
 export function show(command: string, args: readonly string[]): void {
   const { status, error } = spawnSync(command, args, { cwd: repo, stdio: 'inherit' });
   if (status !== 0) throw new CommandFailed(`${command} ${args.join(' ')}: ${error?.message ?? `exit code ${status}`}`);

@@ -1,6 +1,6 @@
 /**
- * A Kubernetes cluster on quorate, by Kind: `up` goes from nothing to `kubectl get nodes`, `down` removes all of it. What is there
- * already is used; whoever interrupts `up` may run it again.
+ * Runs a Kind cluster on quorate. `up` creates everything up to a working `kubectl get nodes`, and `down` removes it.
+ * `up` reuses what exists, so it can be run again after an interruption.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -43,15 +43,15 @@ function checkTools(): void {
       throw new CommandFailed(`${command} is needed: ${from}`);
     }
   }
-  if (!succeeds('docker', ['info'])) throw new CommandFailed('no Docker engine answers (docker info)');
+  if (!succeeds('docker', ['info'])) throw new CommandFailed('no Docker engine responds (docker info)');
 }
 
-/** The one that kind would make, so that it finds it made. */
+/** Creates the network that kind would create, so that kind reuses it. */
 function ensureNetwork(network: string): void {
   if (succeeds('docker', ['network', 'inspect', network])) return;
   const create = ['network', 'create', '--driver', 'bridge'];
   const masquerade = ['--opt', 'com.docker.network.bridge.enable_ip_masquerade=true'];
-  // Of addresses that kind gives to the network of this name; there may be no IPv6 here.
+  // The subnet that kind gives to this network. The machine may lack IPv6.
   const ipv6 = ['--ipv6', '--subnet', 'fc00:f853:ccd:e793::/64'];
   if (network === 'kind' && succeeds('docker', [...create, ...masquerade, ...ipv6, network])) return;
   run('docker', [...create, ...masquerade, network]);
@@ -176,7 +176,7 @@ function down(plan: KindPlan): void {
   say('done');
 }
 
-/** With their volumes. */
+/** Also removes their volumes. */
 function removeMembers({ name }: KindPlan): void {
   const isOurs = new RegExp(`^${name.replaceAll('.', '\\.')}-etcd-\\d+$`);
   const ours = (...list: string[]): string[] =>
@@ -214,7 +214,7 @@ function parsePlan(args: string[]): Wanted {
     size: Number(values.members),
     tls: values.tls,
     dir: join(repo, '.cache/kind', values.name),
-    // As kind itself takes it.
+    // The same variable that kind reads.
     network: process.env['KIND_EXPERIMENTAL_DOCKER_NETWORK'] ?? 'kind',
     image: values.image ?? BUILT_IMAGE,
     flags: args.slice(end + 1),

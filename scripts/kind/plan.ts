@@ -1,16 +1,16 @@
-/** What a Kind cluster on quorate consists of: names, command lines and Kind's configuration. Touches nothing. */
+/** Describes a Kind cluster on quorate: names, command lines and Kind's configuration. It has no side effects. */
 import { join } from 'node:path';
 import { parseAllDocuments, parse, stringify } from 'yaml';
 
 export interface KindPlan {
-  /** Of the Kind cluster; containers and volumes begin with it. */
+  /** The Kind cluster's name, which prefixes its containers and volumes. */
   readonly name: string;
-  /** How many quorate there are. */
+  /** The number of quorate members. */
   readonly size: number;
   readonly tls: boolean;
   /** Where files of this cluster are kept. */
   readonly dir: string;
-  /** Docker's, that Kind's nodes are in too. */
+  /** The Docker network, shared with Kind's nodes. */
   readonly network: string;
   readonly image: string;
   /** More flags for every member. */
@@ -20,7 +20,7 @@ export interface KindPlan {
 /** The command line of kind-up. */
 export interface Wanted {
   readonly plan: KindPlan;
-  /** Nobody named an image that is there, not even one with the name of ours. */
+  /** Whether to build the image. False if the user named one, even under the default name. */
   readonly builds: boolean;
   readonly nodeImage: string | undefined;
   /** The path of the user's own Kind configuration. */
@@ -73,7 +73,7 @@ export function memberFlags(plan: KindPlan, member: string): string[] {
       .join(',')}`,
     `--initial-cluster-token=${plan.name}`,
     `--listen-metrics-urls=http://0.0.0.0:${METRICS_PORT}`,
-    // As kubeadm has it.
+    // The same value as kubeadm's.
     '--watch-progress-notify-interval=5s',
     ...(plan.tls ? TLS_FLAGS : []),
     ...(plan.flags ?? []),
@@ -93,7 +93,7 @@ const TLS_FLAGS = [
 
 /** The arguments of `docker` that start a member. */
 export function runArguments(plan: KindPlan, member: string): string[] {
-  // Kind's nodes come back when the machine does, and so do these. The keys belong to whoever made them.
+  // Restart with the machine, as Kind's nodes do. Run as the user who owns the keys.
   const options = ['--network', plan.network, '--restart', 'unless-stopped', '--volume', `${member}:/var/lib/quorate`];
   if (plan.tls) options.push('--user', '0:0', '--volume', `${memberPki(plan, member)}:${PKI}:ro`);
   return ['run', '--detach', '--name', member, ...options, plan.image, ...memberFlags(plan, member)];

@@ -1,4 +1,4 @@
-/** Emits what a translator between JSON and protobuf has to know of the messages of the services that clients call. */
+/** Emits the schema that the JSON gateway needs for the messages of the client-facing services. */
 import protobuf from 'protobufjs';
 import { loadRoot } from './schema.ts';
 

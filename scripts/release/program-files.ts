@@ -1,4 +1,4 @@
-/** The files that run, which the archive and the image have in common: the bundle, and the packages that are not in it. */
+/** The runtime files that the archive and the image share: the bundle, and the packages outside it. */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, dirname, join } from 'node:path';
@@ -8,7 +8,7 @@ export const REPO = join(import.meta.dirname, '../..');
 /** What an archive holds beside the program. The systemd unit refers to the README, and the tutorial to deploy/. */
 export const ARCHIVE_DOCUMENTS: readonly string[] = ['LICENSE', 'CHANGELOG.md', 'README.md', 'docs', 'deploy'];
 
-/** Of a package's files, what nobody loads. */
+/** The files of a package that are never loaded. */
 const NOT_LOADED = /\.(map|md|ts|cts|mts|gyp|c|h|cpp)$|\/(src|dependencies|bin)$|musl\.node$|abi\d+\.glibc\.node$/;
 
 interface Manifest {
@@ -26,14 +26,14 @@ export function copyProgram(target: string, packages = REPO, arch: string = proc
   for (const name of dependenciesOf(packages)) copyPackage(name, packages, { target, root: packages, copied });
 }
 
-/** Linux is all that archive and image are for. The shell script and what others import are the npm package's. */
+/** The archive and the image are for Linux only. The shell script and the library belong to the npm package. */
 function isFor(file: string, arch: string): boolean {
   if (file.endsWith('.cache')) return file.endsWith(`-${arch}.cache`);
   if (file.endsWith('.node')) return file.endsWith(`.linux-${arch}.node`);
   return !file.endsWith('.bin') && !file.includes('.library.');
 }
 
-/** The package as `from` sees it, with all that it depends on and what of its optional dependencies was installed. */
+/** Copies the package as resolved from `from`, with its dependencies and its installed optional dependencies. */
 function copyPackage(
   name: string,
   from: string,
