@@ -267,7 +267,7 @@ class MemoryCursor implements Cursor {
   }
 
   #current(): RowsCursor {
-    assert(this.#at !== undefined, 'the cursor is not on a row');
+    assert(this.#at !== undefined, 'cursor is on no row');
     return this.#at;
   }
 }
