@@ -10,8 +10,6 @@ const wanted = await format(compatibilityDoc(), { ...(await resolveConfig(FILE))
 if (!process.argv.includes('--check')) {
   writeFileSync(FILE, wanted);
 } else if (!existsSync(FILE) || readFileSync(FILE, 'utf8') !== wanted) {
-  console.error(
-    'docs/compatibility.md is stale; run: node_modules/.bin/node scripts/gen-compatibility-doc.ts',
-  );
+  console.error('docs/compatibility.md is stale; run: node_modules/.bin/node scripts/gen-compatibility-doc.ts');
   process.exitCode = 1;
 }

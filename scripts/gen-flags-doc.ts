@@ -13,9 +13,7 @@ const wanted = await format(flagsDoc(), { ...(await resolveConfig(FILE)), parser
 if (!process.argv.includes('--check')) {
   writeFileSync(FILE, wanted);
 } else if (!existsSync(FILE) || readFileSync(FILE, 'utf8') !== wanted) {
-  console.error(
-    'docs/flags.md is stale; run: node_modules/.bin/node scripts/gen-flags-doc.ts',
-  );
+  console.error('docs/flags.md is stale; run: node_modules/.bin/node scripts/gen-flags-doc.ts');
   process.exitCode = 1;
 }
 await import('./gen-compatibility-doc.ts');

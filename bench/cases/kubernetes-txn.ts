@@ -56,7 +56,8 @@ async function run(context: CaseContext, prepare: (client: Client) => Promise<Re
 /** Returns the revision in a response. A failed guard is an error, because no other client writes these objects. */
 function revisionOf(reply: Uint8Array): number {
   const { succeeded, header } = decodeTxnResponse(reply);
-  if (!succeeded || header === undefined) throw new Error('a guarded write found a different revision than it had written');
+  if (!succeeded || header === undefined)
+    throw new Error('a guarded write found a different revision than it had written');
   return header.revision;
 }
 

@@ -89,7 +89,8 @@ export class ClientStream {
   }
 
   #bufferFor(bytes: number): Buffer {
-    if (bytes > this.#assembly.length) this.#assembly = Buffer.allocUnsafeSlow(Math.max(bytes, 2 * this.#assembly.length));
+    if (bytes > this.#assembly.length)
+      this.#assembly = Buffer.allocUnsafeSlow(Math.max(bytes, 2 * this.#assembly.length));
     return this.#assembly.subarray(0, bytes);
   }
 
