@@ -32,7 +32,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
       await cluster.stop();
     });
 
-    test('keep serving while the leader and then a follower are partitioned, and each catches up afterwards', async () => {
+    test('keep accepting writes while the leader and then a follower are isolated; each refuses linearizable reads until it rejoins', async () => {
       const leader = await cluster.leader();
       for (const member of [leader, ...cluster.others(leader).slice(0, 1)]) {
         await member.isolate();
@@ -77,7 +77,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
       }
     });
 
-    test(`serve within ${RECOVERY_MS} ms when a container is recreated on its volume, ${CYCLES} times`, async () => {
+    test(`serve all keys within ${RECOVERY_MS} ms (scaled by machine load) after a container is recreated on its volume, ${CYCLES} times`, async () => {
       const times: number[] = [];
       for (let i = 0; i < CYCLES; i++) {
         const member = cluster.members[i % 3] as ContainerMember;

@@ -166,7 +166,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the container image', { timeout: 120_0
       },
     );
 
-    test('migrates and serves the data directory of the previous etcd', async () => {
+    test('migrates the data directory of the previous etcd, and serves its data only to clients with a certificate', async () => {
       await rm(join(dir, 'data'), { recursive: true });
       const etcd = await startEtcd({ name: 'node-1', dataDir: join(dir, 'data') });
       const client = new RawClient(etcd.endpoint);

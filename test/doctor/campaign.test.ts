@@ -21,12 +21,15 @@ test.concurrent.for<[ServerKind, FaultName[], RegExp[]]>([
   ['quorate', ['other-backup-key', 'cut-followers'], [/m2\] has the backup key/, /m1 and m2 are not connected/]],
   ['quorate', ['peer-certificate-of-other-ca', 'backup-key-removed'], [/new TLS connection/, /key cannot be loaded/]],
   ['etcd', ['plaintext-peer-port', 'split'], [/form different clusters/, /still has --force-new-cluster/]],
-])('doctor makes no false claim about %s with %s', async ([kind, faults, expected], { skip }) => {
-  if (kind === 'etcd' && etcdBinDir() === undefined) skip(NO_ETCD);
-  const { outcome, detail, findings } = await runRound(planOf(three(kind), faults), { hasLongTimeouts: true });
-  expect(outcome, detail).toBe('passed');
-  for (const finding of expected) expect(findings).toContainEqual(expect.stringMatching(finding));
-});
+])(
+  'doctor on three %s members reports the injected faults %s, and makes no false claim',
+  async ([kind, faults, expected], { skip }) => {
+    if (kind === 'etcd' && etcdBinDir() === undefined) skip(NO_ETCD);
+    const { outcome, detail, findings } = await runRound(planOf(three(kind), faults), { hasLongTimeouts: true });
+    expect(outcome, detail).toBe('passed');
+    for (const finding of expected) expect(findings).toContainEqual(expect.stringMatching(finding));
+  },
+);
 
 test.concurrent('doctor detects a split cluster although its auth token is valid on only one side', async () => {
   const plan = { ...planOf(three('quorate'), ['split']), access: 'login' } as const;

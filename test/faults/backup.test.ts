@@ -7,7 +7,7 @@ const ROUNDS = Number(process.env['BACKUP_ROUNDS'] ?? 4);
 const SEED = Number(process.env['SEED'] ?? 3);
 
 it(
-  'after a crash, a restore from the backup has all writes except those of the last 2 s',
+  'after a crash, a restore from the backup lacks at most the writes of the last 2 s',
   { timeout: 60_000 + ROUNDS * 20_000 },
   async () => {
     const faults = new BackupFaults();

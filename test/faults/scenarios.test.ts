@@ -75,7 +75,7 @@ describe.each(KINDS)('a partitioned leader [%s]', { timeout: 90_000 }, (kind) =>
     await agreedLedger(cluster, history);
   }
 
-  test('accepts no write and serves no linearizable read while the majority does, and converges after healing', async () => {
+  test('fails writes and linearizable reads but serves serializable reads, while the majority accepts writes; all converge after healing', async () => {
     await cluster.members[0]?.client.put({ key: 'before', value: 'x' });
     const leader = await cluster.leader();
     cutOff(leader, { blocked: 'hold' });
@@ -99,7 +99,7 @@ describe.each(KINDS)('a partitioned leader [%s]', { timeout: 90_000 }, (kind) =>
     }
   });
 
-  test('that was also paused serves no stale read and renews no lease that its successor revoked', async () => {
+  test('that was also paused serves no stale read and (except on etcd) renews no lease that its successor revoked', async () => {
     const old = await cluster.leader();
     const { ID } = await old.client.leaseGrant({ TTL: 10 });
     await old.client.put({ key: 'stale', value: 'old' });
@@ -158,14 +158,14 @@ describe('leader failover', { timeout: 90_000 }, () => {
     rmSync(directory, { recursive: true });
   });
 
-  test('after SIGTERM, writes resume within 500 ms (plus a margin), and no later write fails', async () => {
+  test('after SIGTERM of the leader, writes resume within 2 s (the 500 ms goal with a 4x margin), and no later write fails', async () => {
     const failover = await measureFailover(cluster, 'SIGTERM');
     console.info(`SIGTERM of the leader: ${formatFailovers([failover])}`);
     expect(failover.gapMs).toBeLessThan(FAILOVER_MS * TIMEOUT_FACTOR);
     expect(failover.lastFailureMs ?? 0).toBeLessThan(FAILOVER_MS * TIMEOUT_FACTOR);
   });
 
-  test('after SIGKILL, the median write outage is below two election timeouts (plus a margin)', async () => {
+  test('after SIGKILL of the leader, the median write outage is below 4 s (two election timeouts with a 2x margin)', async () => {
     const failovers = [];
     for (let i = 0; i < KILLS; i++) failovers.push(await measureFailover(cluster, 'SIGKILL'));
     console.info(`SIGKILL of the leader: ${formatFailovers(failovers)}`);

@@ -34,7 +34,7 @@ describe.skipIf(!canRun)('the installed chart', () => {
 
   afterAll(() => plane?.stop());
 
-  test('refuses a reinstall whose member count or TLS setting differs from the retained volumes', async () => {
+  test('refuses a reinstall with another member count or TLS setting, but only once the earlier members have run', async () => {
     const install = (values: string): Promise<string> => helm('install', 'kept', CHART, `--set=${values}`);
     await install('members=5');
     await helm('uninstall', 'kept');
@@ -50,7 +50,7 @@ describe.skipIf(!canRun)('the installed chart', () => {
     await install('members=3');
   });
 
-  test('without a volume, a rollback replaces a pod that never became ready', async () => {
+  test('without a volume, helm rollback replaces a pod that an upgrade left unschedulable', async () => {
     const pod = (): Promise<string> => kubectl('get', 'pod/small-0', '-o=jsonpath={.status.phase}{.spec.nodeSelector}');
     await helm('install', 'small', CHART, WITHOUT_VOLUME);
     await expect.poll(pod, POLL).toBe('Running');

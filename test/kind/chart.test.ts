@@ -186,7 +186,7 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
       await uninstall('quorate');
     });
 
-    test('a single member that loses its volume refuses to start until the operator runs the command that it logs', async () => {
+    test('a single member that loses its volume logs a kubectl command, and starts empty after the operator runs it', async () => {
       await install('alone', { members: 1 });
       await plain('alone', 'put', 'key', 'value');
       await upgrade('alone', { compactionRetention: '9h' }, '--wait', '--timeout=10m');
@@ -216,7 +216,7 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
     });
 
     test.skipIf(noRelease !== undefined)(
-      'the manifests of the last release can be upgraded to the current manifests or the chart',
+      'the API server accepts an upgrade from the manifests of the last release to the current manifests or the chart',
       async () => {
         // The API server rejects a changed selector or volume claim. No pod needs to run for that.
         const applyStopped = (text: string, namespace: string) =>

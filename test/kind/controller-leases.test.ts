@@ -101,7 +101,7 @@ describe.skipIf(NO_KIND || unavailable !== undefined)(
       }
     });
 
-    test("are kept through a minute in which the leader's disk takes 500 ms per sync", async () => {
+    test("are kept through a minute in which the Raft leader's disk takes 500 ms per sync, and a metric reports the slow disk", async () => {
       const slow = await leaderAmong(members);
       // The control file of test/support/faulty-disk.c. The image has no shell.
       await docker('exec', slow, 'node', '--eval', `fs.writeFileSync('${VOLUME}/data.slow', '')`);

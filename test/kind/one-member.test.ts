@@ -54,7 +54,7 @@ describe.skipIf(NO_KIND)('Kind on one member', { timeout: STEP_TIMEOUT_MS }, () 
 
   afterAll(() => KindCluster.stop(), STEP_TIMEOUT_MS);
 
-  test('the member stores the Kubernetes objects, and kind-up has applied --config and the member flags', async () => {
+  test("the member stores an encrypted Secret and writes a backup, as requested by kind-up's --config and member flags", async () => {
     const member = cluster.members[0]!;
     await kubectl('create', 'secret', 'generic', 'probe', '--from-literal=password=plain');
     const client = new RawClient(`${await addressOf(member)}:2379`);

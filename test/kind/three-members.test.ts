@@ -14,7 +14,7 @@ describe.skipIf(NO_KIND)('Kind on three members with TLS', { timeout: STEP_TIMEO
 
   afterAll(() => KindCluster.stop(), STEP_TIMEOUT_MS);
 
-  test('kind-up completes a cluster creation that was interrupted', async () => {
+  test('after Ctrl-C interrupts the creation of a one-member cluster, kind-up creates a cluster on three members', async () => {
     const args = await kindUpArguments(await buildImage(), { members: 1, tls: true });
     const first = spawn('scripts/kind-up', args, { cwd: REPO, detached: true, stdio: 'ignore' });
     const exited = once(first, 'exit');

@@ -260,7 +260,7 @@ describe.skipIf(NO_KIND)('`quorate undo` of a namespace deletion on Kind', { tim
   });
 
   // Last, because a busy machine can fail this alone.
-  test.each(CASES)('restores namespace $namespace within 10 s', ({ namespace }) => {
+  test.each(CASES)('the undo command for namespace $namespace took less than 10 s', ({ namespace }) => {
     expect(durationsMs.get(namespace)).toBeLessThan(BACK_WITHIN_MS);
   });
 });

@@ -66,7 +66,7 @@ describe.skipIf(!isWanted)('the release archive', { timeout: TIMEOUT_MS }, () =>
     await expectSurvivesKills([program], { PATH: '/nowhere' });
   });
 
-  test.skipIf(!canEmulate)('runs on arm64, and keeps acknowledged writes after SIGKILL', async () => {
+  test.skipIf(!canEmulate)('runs on emulated arm64, and keeps acknowledged writes after SIGKILL', async () => {
     const lib = join(work, `quorate-${version}-linux-arm64/lib`);
     const command = [...emulator, join(lib, 'node'), ...nodeOptions, join(lib, 'quorate.mjs')];
     const output = await run(command[0] ?? '', [...command.slice(1), '--version']);

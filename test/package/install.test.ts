@@ -86,7 +86,7 @@ describe.skipIf(!isWanted)('the npm package', { timeout: INSTALL_MS }, () => {
 
   for (const line of [22, 24, 26] as const) {
     for (const [name, { manager, options = [] }] of Object.entries(INSTALL_METHODS)) {
-      test(`installs with ${name} on Node ${line}, and serves requests`, async () => {
+      test(`installs with ${name} on Node ${line}, serves etcdctl, and runs doctor and the documented embedding example`, async () => {
         const dir = mkdtempSync(join(work, 'user-'));
         writeFileSync(join(dir, 'package.json'), '{ "name": "user", "private": true }');
         const add = manager === 'npm' ? 'install' : 'add';

@@ -14,14 +14,18 @@ function inOpenWal(fault: Fault): Fault {
   return { ...rest, target: 'open-wal' };
 }
 
-test('WAL damage on a running member violates no invariant', { timeout: 120_000 }, async () => {
-  let repairs = 0;
-  for (let seed = FIRST_SEED; repairs < REPAIRS && seed < FIRST_SEED + SEEDS_MAX; seed++) {
-    const plan = generate(seed);
-    if (!plan.faults.some(({ kind }) => kind === 'damage')) continue;
-    const { violation, trace } = await runPlan({ ...plan, faults: plan.faults.map(inOpenWal) }, { withText: true });
-    expect(violation?.message, `seed ${seed}`).toBeUndefined();
-    repairs += trace.filter((line) => /repaired damaged data.*database/.test(line)).length;
-  }
-  expect(repairs).toBeGreaterThanOrEqual(REPAIRS);
-});
+test(
+  'simulated damage to the WAL of a running member violates no invariant, and is repaired in some runs',
+  { timeout: 120_000 },
+  async () => {
+    let repairs = 0;
+    for (let seed = FIRST_SEED; repairs < REPAIRS && seed < FIRST_SEED + SEEDS_MAX; seed++) {
+      const plan = generate(seed);
+      if (!plan.faults.some(({ kind }) => kind === 'damage')) continue;
+      const { violation, trace } = await runPlan({ ...plan, faults: plan.faults.map(inOpenWal) }, { withText: true });
+      expect(violation?.message, `seed ${seed}`).toBeUndefined();
+      repairs += trace.filter((line) => /repaired damaged data.*database/.test(line)).length;
+    }
+    expect(repairs).toBeGreaterThanOrEqual(REPAIRS);
+  },
+);

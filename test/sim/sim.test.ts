@@ -72,7 +72,7 @@ describe('simulator', () => {
     [745_761, 'an initial member rejoins if it loses its WAL before its database holds an entry of a leader'],
     [750_676, 'a WAL write that is pending when its process is killed is not reported as a violation'],
     [753_518, 'members that take turns hashing their data each release their resources'],
-  ])('seed %d: %s', { timeout: 120_000 }, async (seed) => {
+  ])('regression seed %d violates no invariant: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });
 

@@ -260,7 +260,7 @@ describe('the lease checker', () => {
     expect(verdict(early)).toBe('a lease ended early');
   });
 
-  test('detects a successful renewal of a lease that has already expired', () => {
+  test('reports an early lease expiry if the keys are deleted just after a successful renewal', () => {
     const late = (history: History): void => {
       const [lease] = history.leases;
       if (lease !== undefined) lease.protectedFromMs = 2190;

@@ -175,7 +175,7 @@ describe('the cross-check of write responses and watch events', () => {
     expect(rules()).toEqual(['responses and watch events agree']);
   });
 
-  it('prunes only changes that every watch has received', () => {
+  it('still detects a missed event after pruning, which keeps the changes that a watch has not received', () => {
     deliver(put(kv('a', 12)));
     ledger.forgetOld(1e9);
     ledger.acknowledged({ ...change, revision: 20 }, 0);

@@ -71,27 +71,30 @@ function write(rig: StoreRig, random: SeededRandom, growing: boolean): void {
   txn.end();
 }
 
-test.each([1, 2, 3])('a descending range with a limit returns the last keys, seed %i', (seed) => {
-  const random = new SeededRandom(seed);
-  const rig = StoreRig.inMemory();
-  for (let round = 0; round < ROUNDS; round++) {
-    const growing = round < ROUNDS / 2;
-    write(rig, random, growing);
-    const asked = ask(random, rig.store.currentRev);
-    const wanted = expected(rig, asked);
-    expect(shown(rig.store.range(descending(asked))), JSON.stringify(asked)).toEqual(wanted);
+test.each([1, 2, 3])(
+  'a descending range with a limit returns the last keys, also in a txn or in slices between concurrent writes, seed %i',
+  (seed) => {
+    const random = new SeededRandom(seed);
+    const rig = StoreRig.inMemory();
+    for (let round = 0; round < ROUNDS; round++) {
+      const growing = round < ROUNDS / 2;
+      write(rig, random, growing);
+      const asked = ask(random, rig.store.currentRev);
+      const wanted = expected(rig, asked);
+      expect(shown(rig.store.range(descending(asked))), JSON.stringify(asked)).toEqual(wanted);
 
-    // Also in slices during concurrent writes, and from a state that was pinned before those writes.
-    const pinned = new PinnedSource(rig.store);
-    const between = (): void => {
-      if (random.below(20) === 0) write(rig, random, growing);
-    };
-    expect(shown(runJob(rig.store.rangeJob(descending(asked)), random, between, 100))).toEqual(wanted);
-    const late = new RangeJob(pinned, descending(asked));
-    expect(shown(runJob(late, random, between, 100))).toEqual(wanted);
-    pinned.close();
-    if (random.below(10) === 0) rig.flush();
-    if (random.below(40) === 0) rig.reopenIfItCan();
-  }
-  rig.close();
-});
+      // Also in slices during concurrent writes, and from a state that was pinned before those writes.
+      const pinned = new PinnedSource(rig.store);
+      const between = (): void => {
+        if (random.below(20) === 0) write(rig, random, growing);
+      };
+      expect(shown(runJob(rig.store.rangeJob(descending(asked)), random, between, 100))).toEqual(wanted);
+      const late = new RangeJob(pinned, descending(asked));
+      expect(shown(runJob(late, random, between, 100))).toEqual(wanted);
+      pinned.close();
+      if (random.below(10) === 0) rig.flush();
+      if (random.below(40) === 0) rig.reopenIfItCan();
+    }
+    rig.close();
+  },
+);

@@ -53,40 +53,45 @@ function shownOrCode(read: () => RangeResult): object | string {
   }
 }
 
-test.each([1, 2, 3, 4])('an offloaded range returns the same result as the store, seed %i', (seed) => {
-  const random = new SeededRandom(seed);
-  const rig = StoreRig.inMemory();
-  const seen = { error: 0, changes: 0, all: 0 };
-  for (let round = 0; round < ROUNDS; round++) {
-    write(rig, random);
-    // Cover none, some or all of the data being in the backend, and a flush in progress.
-    if (random.below(5) === 0) rig.beginFlush();
-    if (random.below(5) === 0) rig.endFlush();
-    if (random.below(20) === 0 && rig.store.compactRev < rig.store.currentRev) {
-      rig.store.compact(rig.store.currentRev - random.below(Math.min(5, rig.store.currentRev - rig.store.compactRev)));
-      rig.scrub(random, () => {});
-    }
-    const query = randomQuery(random, rig.store.currentRev);
-    const wanted = shownOrCode(() => rig.store.range(query));
-    const found = shownOrCode(() => {
-      const range = must(rig.store.offloadRange(query), 'a small range was offloaded');
-      const view = rig.backend.view();
-      if (range.changes.length > 0) seen.changes++;
-      const between = (): void => {
-        if (random.below(3) === 0) write(rig, random);
-      };
-      try {
-        return runJob(rangeTaskJob(range, view, undefined), random, between, pick(random, [1, 3, 1000]));
-      } finally {
-        view.close();
+test.each([1, 2, 3, 4])(
+  'a range prepared for a worker thread matches a direct read, despite unflushed changes and later writes, seed %i',
+  (seed) => {
+    const random = new SeededRandom(seed);
+    const rig = StoreRig.inMemory();
+    const seen = { error: 0, changes: 0, all: 0 };
+    for (let round = 0; round < ROUNDS; round++) {
+      write(rig, random);
+      // Cover none, some or all of the data being in the backend, and a flush in progress.
+      if (random.below(5) === 0) rig.beginFlush();
+      if (random.below(5) === 0) rig.endFlush();
+      if (random.below(20) === 0 && rig.store.compactRev < rig.store.currentRev) {
+        rig.store.compact(
+          rig.store.currentRev - random.below(Math.min(5, rig.store.currentRev - rig.store.compactRev)),
+        );
+        rig.scrub(random, () => {});
       }
-    });
-    expect(found).toEqual(wanted);
-    seen.all++;
-    if (typeof wanted === 'string') seen.error++;
-  }
-  expect(seen.changes).toBeGreaterThan(seen.all / 4);
-  expect(seen.error).toBeGreaterThan(0);
-  rig.flush();
-  rig.close();
-});
+      const query = randomQuery(random, rig.store.currentRev);
+      const wanted = shownOrCode(() => rig.store.range(query));
+      const found = shownOrCode(() => {
+        const range = must(rig.store.offloadRange(query), 'a small range was offloaded');
+        const view = rig.backend.view();
+        if (range.changes.length > 0) seen.changes++;
+        const between = (): void => {
+          if (random.below(3) === 0) write(rig, random);
+        };
+        try {
+          return runJob(rangeTaskJob(range, view, undefined), random, between, pick(random, [1, 3, 1000]));
+        } finally {
+          view.close();
+        }
+      });
+      expect(found).toEqual(wanted);
+      seen.all++;
+      if (typeof wanted === 'string') seen.error++;
+    }
+    expect(seen.changes).toBeGreaterThan(seen.all / 4);
+    expect(seen.error).toBeGreaterThan(0);
+    rig.flush();
+    rig.close();
+  },
+);

@@ -144,7 +144,7 @@ function isLeased(key: string): boolean {
 }
 
 test.each(Object.entries(ACCIDENTS))(
-  'undo restores exactly the keys that an accident deleted: %s',
+  'undo restores the keys that an accident deleted, except leased ones, and changes no other key: %s',
   async (_, accident) => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       await new Round(seed, accident).check().catch((error: unknown) => {

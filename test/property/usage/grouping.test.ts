@@ -7,7 +7,7 @@ const path = fc
   .array(fc.constantFrom('/', 'a', '/a', '/b', '/x.io', '/services'), { maxLength: 4 })
   .map((parts) => parts.join(''));
 
-test("for any roots and scope, a prefix's usage group includes every key that starts with it", () => {
+test('for any storage roots and scope, all keys that start with the prefix of a usage group are assigned to that group', () => {
   const property = fc.property(fc.array(path, { maxLength: 4 }), path, path, path, (roots, scope, rest, other) => {
     const grouping = new Grouping(roots.map(rootOfPrefix), keyOfText(scope));
     const key = `${scope}${rest}/c/d/e`;

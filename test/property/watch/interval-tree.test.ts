@@ -68,7 +68,7 @@ describe('IntervalTree', () => {
     expect(hits).toBeGreaterThan(10_000);
   });
 
-  it('searches in logarithmic time when intervals are inserted in sorted order', () => {
+  it('runs 100,000 searches in under 2 s of CPU after 50,000 intervals are inserted in sorted order', () => {
     const tree = new IntervalTree<Interval>();
     const at = (i: number): Uint8Array => new Uint8Array([i >> 16, (i >> 8) & 255, i & 255]);
     const count = 50_000;

@@ -34,7 +34,7 @@ describe('a scope', () => {
     expect([child.signal.reason, scope.child().signal.reason, closed]).toEqual(['cancelled', 'cancelled', []]);
   });
 
-  test('is unaffected by a child that fails', async () => {
+  test('is not aborted, and closes without an error, after a child has failed both to open and to close', async () => {
     const scope = new Scope();
     const child = scope.child();
     child.defer(() => Promise.reject(new Error('cannot close')));

@@ -56,7 +56,7 @@ describe('a login that predates the last change to users and roles', () => {
     }
   });
 
-  test('does not allow other users to revoke a lease that has keys', () => {
+  test('does not allow a non-root user to revoke a lease that has keys, but allows it for a lease without keys', () => {
     const identity = loggedInBefore('user');
     expect(() => authorize(auth, keys, identity, revocation)).toThrow('revision of auth store is old');
     authorize(auth, keys, identity, { kind: 'leaseRevoke', request: { ID: 8n } });

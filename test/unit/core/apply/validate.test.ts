@@ -6,7 +6,7 @@ const del = (key: string, end = ''): RequestOpInit => ({
   requestDeleteRange: { key: Buffer.from(key), rangeEnd: Buffer.from(end) },
 });
 
-it('rejects a put exactly if one of several overlapping, adjacent or empty deletions covers its key', () => {
+it('a txn fails with "duplicate key" only for a put inside a bounded deletion; inverted and open-ended deletions cover no key', () => {
   const deletions = [
     del('f', 'h'),
     del('b', 'd'),

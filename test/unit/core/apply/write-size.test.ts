@@ -14,7 +14,7 @@ function isLarge(...success: RequestOpInit[]): boolean {
   return isLargeWrite(new MvccStore(new WriteBuffer(new MemoryBackend())), { kind: 'txn', request }, LARGE_WRITE_KEYS);
 }
 
-test('a txn that reads a range at a past revision counts as a large write, even if the range is empty now', () => {
+test('a writing txn counts as a large write if it reads a key range, but not a single key, at a past revision, even on an empty store', () => {
   expect(isLarge({ requestRange: { key: a, rangeEnd: b, limit: 1, revision: 1 } }, PUT)).toBe(true);
   expect(isLarge({ requestTxn: { failure: [{ requestRange: { key: a, rangeEnd: b, revision: 1 } }] } }, PUT)).toBe(
     true,

@@ -120,7 +120,7 @@ describe('KeyRanges compared with a key-by-key model', () => {
     );
   });
 
-  test('the interval tree gives the same result for non-empty ranges', () => {
+  test('RangeTree.covers() agrees with KeyRanges.covers() for non-empty ranges', () => {
     const proper = range.filter(
       ([from, to]) => to === '' || to === OPEN_END || compareBytes(bytes(from), bytes(to)) < 0,
     );

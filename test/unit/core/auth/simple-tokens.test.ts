@@ -7,7 +7,7 @@ function tokensUpTo(tokensMax: number): SimpleTokens {
   return new SimpleTokens({ ttlMs: TTL_MS, tokensMax });
 }
 
-test('a token contains the index of the log entry before its own', () => {
+test('a simple token ends in its log index minus one, and parsing the token returns the log index', () => {
   expect(simpleToken('abc', 31)).toBe('abc.30');
   expect(indexOfToken('abc.30')).toBe(31);
 });
@@ -17,7 +17,7 @@ test.each(['', 'abc', 'abc.', 'abc.x', 'abc.-1', 'abc.1.2', 'abc.999999999999999
   (text) => expect(indexOfToken(text)).toBeUndefined(),
 );
 
-test('using a token extends its TTL', () => {
+test('using a token extends its TTL, and the token expires after a full TTL without use', () => {
   const tokens = tokensUpTo(10);
   tokens.assign('a.1', 'u', 0);
   expect(tokens.use('a.1', 900)).toBe('u');

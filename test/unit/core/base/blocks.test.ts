@@ -46,7 +46,7 @@ test('BlockWriter produces the same bytes as SegmentWriter for fields of any siz
   }
 });
 
-test('a block is found from its first segment, and only if all its segments are present', () => {
+test('FramedBlock.at() finds a block only at its first segment, and throws if the last segment is missing', () => {
   const block = new FramedBlock(new Uint8Array(40_000));
   const segments = [new Uint8Array(1), ...block.segments];
   expect(segments.map((_, at) => FramedBlock.at(segments, at))).toEqual([undefined, block, undefined, undefined]);

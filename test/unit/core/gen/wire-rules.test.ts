@@ -94,7 +94,7 @@ test('strings must be UTF-8', () => {
   expect(() => rpc.decodeMember(bytes('1201ff'))).toThrow(WireError);
 });
 
-test('messages may nest 100 deep, no deeper', () => {
+test('decoding accepts messages nested 100 deep, and throws WireError for deeper nesting', () => {
   let txn: Uint8Array = new Uint8Array(0);
   const wrap = (inner: Uint8Array): Uint8Array => {
     const frame = (tag: number, body: Uint8Array): Uint8Array => {

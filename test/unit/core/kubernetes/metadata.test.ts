@@ -106,7 +106,7 @@ describe('other values', () => {
   });
 });
 
-test('the main thread parses the metadata of a large protobuf object, unless the metadata itself is large', () => {
+test('quickMetadataOf parses a large protobuf object, but returns undefined if the metadata itself is large', () => {
   const object = { apiVersion: 'v1', kind: 'ConfigMap', name: 'big' };
   const labels = Object.fromEntries(Array.from({ length: 5000 }, (_, i) => [`label-${i}`, 'v'.repeat(60)]));
   expect(quickMetadataOf(storedObject({ ...object, rest: field(2, 'x'.repeat(500_000)) }))?.name).toBe('big');

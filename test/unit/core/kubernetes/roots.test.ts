@@ -20,10 +20,13 @@ test.each([
   ['/openshift.io/images/a', object('image.openshift.io/v1', 'Image'), '/openshift.io/'],
   ['/app/secrets/shop/a', Buffer.from('{"kind":1}'), undefined],
   ['/app/manifests/a', object('v1', 'Pod'), undefined],
-])('infers the Kubernetes storage root from the key %s', (key, value, expected) => {
-  const root = rootOf(Buffer.from(key), value);
-  expect(root && text(root)).toBe(expected);
-});
+])(
+  'infers the Kubernetes storage root of %s from the key and value, or none if they are ambiguous',
+  (key, value, expected) => {
+    const root = rootOf(Buffer.from(key), value);
+    expect(root && text(root)).toBe(expected);
+  },
+);
 
 test('an API group folder is not taken for a storage root, in either key order, but a nested cluster is', () => {
   const keys = ['/t/example.com/secrets/shop/a', '/t/secrets/shop/a', '/t/inner/secrets/shop/a'];

@@ -206,7 +206,7 @@ describe('Lessor across leader changes', () => {
     expect(lessor.expired(25_000, 10)).toEqual([1n]);
   });
 
-  it('spreads expiries after a promotion to a limited number per second', () => {
+  it('expires at most 1,000 leases per second after a promotion, and postpones the rest', () => {
     const { lessor } = new Fixture();
     for (let id = 1n; id <= 3500n; id++) lessor.grant(id, 5, 0);
     lessor.promote(0, 0);
@@ -315,7 +315,7 @@ describe('Lessor checkpoints', () => {
 });
 
 describe('Lessor performance', () => {
-  it('expires 50,000 leases in batches in well under a second', () => {
+  it('expires 50,000 leases in batches in under 1 s of CPU', () => {
     const { lessor } = new Fixture();
     lessor.promote(0, 0);
     for (let id = 1n; id <= 50_000n; id++) lessor.grant(id, 60, 0);
@@ -329,7 +329,7 @@ describe('Lessor performance', () => {
     expect(cpuMs() - started).toBeLessThan(1000);
   });
 
-  it('handles 300,000 renewals of 10,000 leases in well under a second', () => {
+  it('handles 300,000 renewals of 10,000 leases in under 1.5 s of CPU', () => {
     const { lessor } = new Fixture();
     lessor.promote(0, 0);
     for (let id = 1n; id <= 10_000n; id++) lessor.grant(id, 60, 0);
@@ -343,7 +343,7 @@ describe('Lessor performance', () => {
 });
 
 describe('extending the leases within a term', () => {
-  it('keeps refusing renewals of a lease whose revocation may still commit', () => {
+  it('revives an overdue lease, but keeps refusing renewals of one that was already reported for revocation', () => {
     const { lessor } = new Fixture();
     lessor.promote(0, 0);
     lessor.grant(1n, 2, 0);

@@ -61,7 +61,7 @@ describe('member JSON', () => {
 });
 
 describe('Cluster', () => {
-  it('is read back from its tables', () => {
+  it('reloads added, updated, promoted and removed members and the cluster version from its tables', () => {
     const rows = tables();
     const cluster = new Cluster(rows);
     cluster.add(member(1n, 'http://a:1'));

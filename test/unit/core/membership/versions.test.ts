@@ -74,7 +74,7 @@ test.each([
   expect(standsFor('3.7.4', clusterVersion, downgrade)).toBe(version);
 });
 
-test('a downgrade target is reached only when every member reports it', () => {
+test('a downgrade target is reached only when every member reports it, and the version would rise only if all can run a newer one', () => {
   const [quorate, etcd] = [{ server: '3.6.0', newest: '3.7.4' }, { server: '3.6.17' }];
   expect(isReached('3.6.0', [quorate, etcd])).toBe(true);
   expect(isReached('3.6.0', [quorate, undefined])).toBe(false);
@@ -93,7 +93,7 @@ test('a member older than the cluster version gets an "invalid downgrade" error'
   );
 });
 
-test('the storage version follows the cluster version, and is stored only from 3.6 on', () => {
+test('the storage version follows the cluster version from 3.5 on, and is stored only from 3.6 on', () => {
   const versions = [undefined, '3.0.0', '3.5.0', '3.6.0'];
   expect(versions.map(storageVersionOf)).toEqual([undefined, undefined, '3.5.0', '3.6.0']);
   expect(versions.map(storedStorageVersion)).toEqual([undefined, undefined, undefined, '3.6.0']);

@@ -126,7 +126,7 @@ describe('CountIndex', () => {
     rig.close();
   });
 
-  test('returns undefined for a revision whose changes it no longer retains', () => {
+  test('returns undefined for a revision whose changes it no longer retains, while a count-only range there is still correct', () => {
     const rig = StoreRig.inMemory();
     for (let i = 0; i < 20_000; i++) {
       const txn = rig.store.begin();

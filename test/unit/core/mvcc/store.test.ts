@@ -111,7 +111,7 @@ describe('MvccStore', () => {
     expect(store).toEqual(model);
   });
 
-  test('computes the right HashKV when no key is live', () => {
+  test('HashKV matches the model when all keys are deleted, both before and after a pending compaction runs', () => {
     const rig = StoreRig.inMemory();
     put(rig, 'a');
     put(rig, 'b');
@@ -154,7 +154,7 @@ describe('MvccStore', () => {
     expect(() => run(rig.store.hashKvJob(4))).toThrow('compacted');
   });
 
-  test('HashKV of an empty store also returns the alternative hash, with or without a compaction at that revision', () => {
+  test('with all keys deleted, a compaction at the hashed revision swaps the hash and the alternative hash of HashKV', () => {
     const rig = StoreRig.inMemory();
     put(rig, 'a', '1');
     put(rig, 'a', '2');

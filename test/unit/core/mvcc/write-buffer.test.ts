@@ -134,7 +134,7 @@ describe('WriteBuffer', () => {
     expect([buffer.bytes, buffer.flushingBytes, buffer.flushing]).toEqual([0, 0, false]);
   });
 
-  test('keeps few layers however many pins there are', () => {
+  test('keeps fewer than 20 layers with 500 pinned snapshots, each of which still sees its own state', () => {
     const { buffer } = setUp();
     const pins: Snapshot[] = [];
     for (let i = 0; i < 500; i++) {

@@ -27,7 +27,7 @@ function cluster(size: number, voters: number): SmallCluster {
 }
 
 describe('dissertation §4.1: one member at a time', () => {
-  test('a second change waits until the first is applied', () => {
+  test('a second conf change is refused until the first is applied, even if the first is already committed', () => {
     const c = cluster(4, 3);
     const one = c.elect(1);
     expect(one.raft.proposeConfChange(v1(ConfChangeAddNode, 4n))).toBe('accepted');
@@ -99,7 +99,7 @@ describe('dissertation §4.1: one member at a time', () => {
     expect(raft.applyConfChange(v1(ConfChangeUpdateNode, 2n))).toEqual(before);
   });
 
-  test('after a removal, the smaller quorum commits entries that the old one could not', () => {
+  test('after one of four voters is removed, two of the remaining three can commit an entry', () => {
     const c = cluster(4, 4);
     c.elect(1);
     c.member(1).raft.proposeConfChange(v1(ConfChangeRemoveNode, 4n));

@@ -19,7 +19,7 @@ test.each([
   ['healthy', 'candidate'],
   ['slow', 'follower'],
   ['stalled', 'follower'],
-] as const)('after a leadership transfer, a member with a %s disk is a %s', (health, role) => {
+] as const)('after it receives MsgTimeoutNow, a follower with a %s disk is a %s', (health, role) => {
   const cluster = new SmallCluster(3);
   cluster.elect(1);
   const { raft } = cluster.member(2);

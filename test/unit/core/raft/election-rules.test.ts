@@ -21,7 +21,7 @@ describe('paper §5.1: terms', () => {
     },
   );
 
-  test('a request with a lower term is ignored', () => {
+  test('without pre-vote and CheckQuorum, an append or vote request with a lower term is ignored and gets no response', () => {
     const cluster = new SmallCluster(3);
     cluster.elect(1);
     cluster.elect(2);
@@ -235,7 +235,7 @@ describe('dissertation §9.6: pre-vote', () => {
 });
 
 describe('dissertation §4.2.3: disruptive members', () => {
-  test('a follower that heard from its leader within the election timeout ignores vote requests and their terms', () => {
+  test('with CheckQuorum, a follower that heard from its leader within the election timeout ignores a vote request of a higher term', () => {
     const cluster = new SmallCluster(3, { checkQuorum: true, electionTicks: 10 });
     cluster.elect(1);
     const two = cluster.member(2);
@@ -253,7 +253,7 @@ describe('dissertation §4.2.3: disruptive members', () => {
     expect(cluster.member(2).raft.status()).toMatchObject({ term: 5, vote: 3n });
   });
 
-  test('a stale leader learns of the higher term from the response to its heartbeat', () => {
+  test("with CheckQuorum, a follower responds to a stale leader's heartbeat with its higher term, and that leader steps down", () => {
     const cluster = new SmallCluster(3, { checkQuorum: true });
     cluster.elect(1);
     const two = cluster.member(2);

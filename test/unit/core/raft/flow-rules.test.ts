@@ -98,7 +98,7 @@ describe('paper §7: a member that needs a snapshot', () => {
     return one;
   }
 
-  test('gets no appends and no second snapshot until the outcome of the first is reported', () => {
+  test('gets no appends while its snapshot is pending, and gets the following entries once success is reported', () => {
     const one = compacted();
     one.raft.step(message(MsgAppResp, { from: 3n, term: 1, index: 7, reject: true, rejectHint: 1, logTerm: 1 }));
     one.takeReadys();
@@ -144,7 +144,7 @@ describe('dissertation §3.10: leadership transfer', () => {
 });
 
 describe('§4.2.3 and forgetting the leader', () => {
-  test('a follower that forgot its leader votes at once, within the election timeout', () => {
+  test('with CheckQuorum, a campaign within the election timeout succeeds only after the followers call forgetLeader()', () => {
     const cluster = new SmallCluster(3, { checkQuorum: true, preVote: true });
     cluster.elect(1);
     cluster.cutOff.add(1n);

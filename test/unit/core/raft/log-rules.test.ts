@@ -95,7 +95,7 @@ describe('paper §5.3: log replication', () => {
     ]);
   });
 
-  test('a leader never overwrites its own log', () => {
+  test('a leader that receives an append of its own term keeps its role and its log', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     cluster.propose(1, 'a');
@@ -387,7 +387,7 @@ describe('limits', () => {
     expect(two.outbox).toMatchObject(relayed);
   });
 
-  test('forwarded proposals carry their term; without a leader they are dropped', () => {
+  test('a follower forwards proposals to the leader with its current term, and refuses them while it knows no leader', () => {
     const cluster = new SmallCluster(3);
     const two = cluster.member(2);
     expect(two.raft.propose([new Uint8Array(1)])).toBe('no-leader');

@@ -27,7 +27,7 @@ describe('committed entries that are not yet durable locally', () => {
     return log.takeCommitted(Infinity, Infinity).map(({ index }) => index);
   }
 
-  test('are applied, and stay in memory', () => {
+  test('are applied, but cannot be compacted yet', () => {
     const log = logOf([1]);
     expect(commit(log)).toEqual([1, 2]);
     log.setApplied(2);

@@ -30,7 +30,7 @@ describe('a voter that lost its log', () => {
     expect(member.raft.campaign()).toBe(false);
   });
 
-  test('forces the current leader, which may rely on the lost entries, to step down, and then waits', () => {
+  test('rejects the current leader with a higher term to depose it, and ignores a next leader whose election it did not see', () => {
     const member = memberWithoutLog(VOTER);
     for (const type of [MsgHeartbeat, MsgApp]) {
       member.raft.step(message(type, { from: 1n, term: 5, index: 9, logTerm: 5, commit: 9 }));
@@ -57,7 +57,7 @@ describe('a voter that lost its log', () => {
     expect(sent(member)).toMatchObject([{ type: MsgAppResp, to: 1n, term: 6, reject: true }]);
   });
 
-  test('follows a leader that was elected without it, and votes once it has an entry of that term', () => {
+  test("follows a leader whose vote request it saw after the loss, and votes again once it has an entry of that leader's term", () => {
     const member = memberWithoutLog(VOTER);
     member.raft.step(message(MsgVote, { from: 1n, term: 6, index: 2, logTerm: 5 }));
     const [first, second, own] = [entry(1, 1), entry(2, 5), entry(3, 6)];
@@ -75,7 +75,7 @@ describe('a voter that lost its log', () => {
   });
 });
 
-test("stops rejoining once a snapshot with an entry of the leader's term is durable", () => {
+test("a voter that lost its log stops rejoining once a snapshot of the new leader's term is durable", () => {
   const member = memberWithoutLog(VOTER);
   member.raft.step(message(MsgVote, { from: 1n, term: 6, index: 2, logTerm: 5 }));
   const metadata = { index: 9, term: 6, confState: confState([1n, 2n, 3n]) };
@@ -85,14 +85,14 @@ test("stops rejoining once a snapshot with an entry of the leader's term is dura
   expect(member.raft.isRejoining).toBe(false);
 });
 
-test('in a cluster of two voters, does not vote for a removed third member', () => {
+test('one of two voters that lost its log rejects vote requests from any member but the other voter', () => {
   const member = memberWithoutLog({ isLearner: false, otherOfTwo: 1n });
   for (const term of [6, 8, 10]) member.raft.step(message(MsgVote, { from: 2n, term, index: 2, logTerm: 5 }));
   member.settle();
   expect(sent(member, MsgVoteResp).map(({ reject }) => reject)).toEqual([true, true, true]);
 });
 
-test('in a cluster of two voters, votes for the other one, but only in a term in which it cannot have voted before', () => {
+test("one of two voters that lost its log rejects the other's first vote request with a higher term, and grants one in a later term", () => {
   const member = memberWithoutLog({ isLearner: false, otherOfTwo: 1n });
   const requestVote = (term: number): Message[] => {
     member.raft.step(message(MsgVote, { from: 1n, term, index: 2, logTerm: 5 }));
@@ -103,7 +103,7 @@ test('in a cluster of two voters, votes for the other one, but only in a term in
   expect(requestVote(8)).toMatchObject([{ reject: false, term: 8 }]);
 });
 
-test('does not vote for the other of two voters if a third member may have been promoted', () => {
+test('one of two voters that lost its log does not elect the other while that one has an uncommitted promotion of a third member', () => {
   // Member 1 has the promotion of member 2 in its log. Members 2 and 3 committed that, and entry 2 without member 1.
   const promotion = encodeAnyConfChange({
     id: 0n,
@@ -122,7 +122,7 @@ test('does not vote for the other of two voters if a third member may have been 
   expect(cluster.member(1).raft.role).toBe('follower');
 });
 
-test('a learner that lost its log deposes the current leader, and follows the next one', () => {
+test('a learner that lost its log follows the leader of the next term, and stops rejoining once it has an entry of that term', () => {
   const member = memberWithoutLog({ isLearner: true, otherOfTwo: undefined });
   member.raft.step(message(MsgHeartbeat, { from: 1n, term: 5, commit: 9 }));
   member.raft.step(message(MsgApp, { from: 2n, term: 6, entries: [entry(1, 6)] }));
@@ -130,7 +130,7 @@ test('a learner that lost its log deposes the current leader, and follows the ne
   expect([member.raft.leader, member.raft.isRejoining]).toEqual([2n, false]);
 });
 
-test('cannot help to elect a leader that lacks an entry which it had acknowledged', () => {
+test('a voter that lost its log does not help to elect a candidate that lacks a committed entry, and later recovers that entry', () => {
   // Member 1 was down when members 2 and 3 committed entry 2.
   const cluster = new SmallCluster(3, {}, (id) => diskWithLog(id === 1n ? [1] : [1, 2], { term: 2 }));
   cluster.members[2] = memberWithoutLog(VOTER, confState([1n, 2n, 3n]));

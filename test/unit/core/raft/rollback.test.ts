@@ -59,7 +59,7 @@ test('a member that is only behind is not treated as rolled back', () => {
   expect([accepted(member), recorded, member.raft.committed]).toEqual([[3], [], 3]);
 });
 
-test('after a restart, the old vote and the old entries of that term do not count as having caught up', () => {
+test("a rolled-back member that restarts acknowledges no append of the rollback's term, and rejoins with an entry of a later leader", () => {
   const { member } = rolledBack(2, { isCertain: true, isLearner: false, otherOfTwo: undefined, rollbackTerm: 2 });
   member.raft.step(message(MsgApp, { from: 1n, term: 2, index: 3, logTerm: 2 }));
   expect([accepted(member), member.raft.isRejoining]).toEqual([[], true]);
@@ -71,13 +71,16 @@ test('after a restart, the old vote and the old entries of that term do not coun
 test.each([
   ['the other of two voters gets', 1n, false],
   ['one of three voters does not get', undefined, true],
-])('after a member discarded an intact log, %s its vote despite a shorter log', (_, otherOfTwo, reject) => {
-  const discardedEnd = { index: 9, term: 2 };
-  const { member } = rolledBack(2, { isCertain: true, isLearner: false, otherOfTwo, rollbackTerm: 2, discardedEnd });
-  member.raft.step(message(MsgVote, { from: 1n, term: 3, index: 5, logTerm: 2 }));
-  member.settle();
-  expect(sent(member, MsgVoteResp)).toMatchObject([{ reject }]);
-});
+])(
+  'after a member discarded an intact log, %s its vote with a log shorter than the discarded one',
+  (_, otherOfTwo, reject) => {
+    const discardedEnd = { index: 9, term: 2 };
+    const { member } = rolledBack(2, { isCertain: true, isLearner: false, otherOfTwo, rollbackTerm: 2, discardedEnd });
+    member.raft.step(message(MsgVote, { from: 1n, term: 3, index: 5, logTerm: 2 }));
+    member.settle();
+    expect(sent(member, MsgVoteResp)).toMatchObject([{ reject }]);
+  },
+);
 
 test.each([
   ['ignores its own uncommitted entries', [1n, 3n], 2, false],

@@ -8,7 +8,10 @@ test.each([
   ['/registry/secrets/', 1, false],
   ['/tenant/', 0, false],
   ['/registry/', 0, false],
-])('masterleases/ under a quota on %s of %i is exempt: %s', (prefix, limit, isExempt) => {
-  const exempt = new ExemptKeys([Buffer.from('/registry/')], [{ prefix, limit }]);
-  expect(exempt.prefixOf(Buffer.from(`${prefix}masterleases/a`), EMPTY) !== undefined).toBe(isExempt);
-});
+])(
+  'masterleases/ directly under %s, with a quota of %i on that prefix, is exempt from the quota: %s',
+  (prefix, limit, isExempt) => {
+    const exempt = new ExemptKeys([Buffer.from('/registry/')], [{ prefix, limit }]);
+    expect(exempt.prefixOf(Buffer.from(`${prefix}masterleases/a`), EMPTY) !== undefined).toBe(isExempt);
+  },
+);

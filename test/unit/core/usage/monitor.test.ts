@@ -64,28 +64,31 @@ describe('thousands of junk prefixes', () => {
   const flood = (rig: Rig, from: number): void => rig.put(12_000, (n) => `/registry/junk-${from + n}/ns/k`);
   const widgets = (rig: Rig): void => rig.put(2500, (n) => `/registry/z.example.com/widgets/shop/${n}`, 1000);
 
-  test.for(['before', 'after'])('written %s the start neither hide a large prefix nor evade a quota', async (when) => {
-    const rig = new Rig();
-    if (when === 'after') {
-      rig.monitor.start();
+  test.for(['before', 'after'])(
+    'written %s the usage monitor starts neither hide a large prefix from the report nor keep quotas from being enforced',
+    async (when) => {
+      const rig = new Rig();
+      if (when === 'after') {
+        rig.monitor.start();
+        await rig.finishScans();
+      }
+      rig.put(3, (n) => `/jobs/${n}`);
+      flood(rig, 0);
+      await rig.run();
+      widgets(rig);
+      flood(rig, 20_000);
+      if (when === 'before') rig.monitor.start();
       await rig.finishScans();
-    }
-    rig.put(3, (n) => `/jobs/${n}`);
-    flood(rig, 0);
-    await rig.run();
-    widgets(rig);
-    flood(rig, 20_000);
-    if (when === 'before') rig.monitor.start();
-    await rig.finishScans();
-    const { prefixes, total, complete } = rig.report();
-    expect(prefixes[0]).toMatchObject({ resource: 'widgets.z.example.com', keys: 2500, children: [{ keys: 2500 }] });
-    expect([total?.keys, complete]).toEqual([26_503, true]);
-    expect(rig.monitor.ledger.tree.root.children?.size).toBeLessThanOrEqual(LEDGER_LIMITS.accountsMax[0]);
-    const keys = ['/jobs/new', '/registry/z.example.com/widgets/other/new', '/registry/junk-1/ns/new'];
-    expect(keys.map((key) => rig.isFull(key))).toEqual([true, true, false]);
-  });
+      const { prefixes, total, complete } = rig.report();
+      expect(prefixes[0]).toMatchObject({ resource: 'widgets.z.example.com', keys: 2500, children: [{ keys: 2500 }] });
+      expect([total?.keys, complete]).toEqual([26_503, true]);
+      expect(rig.monitor.ledger.tree.root.children?.size).toBeLessThanOrEqual(LEDGER_LIMITS.accountsMax[0]);
+      const keys = ['/jobs/new', '/registry/z.example.com/widgets/other/new', '/registry/junk-1/ns/new'];
+      expect(keys.map((key) => rig.isFull(key))).toEqual([true, true, false]);
+    },
+  );
 
-  test('do not rotate the metric labels, and a large prefix still gets one', async () => {
+  test('do not displace each other from the limited set of metric labels, but a new large prefix gets a label', async () => {
     const rig = new Rig();
     const registry = new MetricRegistry();
     collectUsageMetrics(registry, { usage: rig.monitor, quotas: undefined, areKeysProtected: () => false });
@@ -144,7 +147,7 @@ describe('the initial usage scan', () => {
     expect(rig.isFull('/registry/pods/shop/new')).toBe(true);
   });
 
-  test('waits for a large write', async () => {
+  test('gives correct totals if it starts while a multi-step delete is in progress', async () => {
     const rig = new Rig();
     rig.put(10, (n) => `/a/${n}`);
     rig.monitor.start();
@@ -169,7 +172,7 @@ test('a repeated query for a counted namespace needs no scan', async () => {
   expect(rig.report(query).prefixes).toMatchObject([{ keys: 3 }]);
 });
 
-test('write rates and update counts cover the last two time windows', async () => {
+test('the usage report shows write rates and per-key update counts 10 s after the writes, and none after 20 s', async () => {
   const rig = new Rig();
   rig.monitor.start();
   rig.put(50, () => '/hot/k', 14);

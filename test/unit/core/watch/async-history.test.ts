@@ -40,7 +40,7 @@ test.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
   },
 );
 
-test('the hub is idle while it awaits history for one watcher, and serves another watcher immediately', () => {
+test('the hub is idle while it awaits an asynchronous history read for one watcher, but still lets a new watcher catch up', () => {
   const world = new World();
   for (let i = 0; i < 30; i++) world.put(`k${i}`);
   world.history.isLate = true;

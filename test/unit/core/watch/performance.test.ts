@@ -79,7 +79,7 @@ describe('notifying watchers of one put stays within its CPU budget', () => {
     expect(us).toBeLessThan(limitUs);
   });
 
-  it('10,000 watchers that reconnect 5,000 revisions behind catch up in well under ten seconds', () => {
+  it('10,000 watchers that reconnect 5,000 revisions behind catch up in under 10 s of CPU', () => {
     const world = new World();
     for (let i = 0; i < 5000; i++) world.put(`registry/pods/ns-${i % 100}/pod`, 'v'.repeat(256));
     const sink = countingSink();

@@ -56,7 +56,7 @@ describe('slow clients', () => {
     expect(revisionsOf(stream)).toEqual(Array.from({ length: 20 }, (_, i) => i + 2));
   });
 
-  it('the per-stream backlog limit drops when the total backlog is too large', () => {
+  it("streams below their own limit are paused once the total backlog exceeds the hub's limit, and lose no event", () => {
     const world = new World({ streamBacklogBytesMax: 1 << 20, hubBacklogBytesMax: 5000, streamBacklogBytesMin: 200 });
     const streams = Array.from({ length: 20 }, () => world.open());
     for (const stream of streams) stream.create({ k: 'k' });
@@ -118,7 +118,7 @@ describe('slow clients', () => {
     expect(revisionsOf(near)).toHaveLength(102);
   });
 
-  it('a catch-up slice exceeds its work budget only slightly', () => {
+  it('one catch-up slice sends fewer than 1,000 of the 50,000 large events that 100 watchers are waiting for', () => {
     const world = new World();
     for (let i = 0; i < 500; i++) world.put('k', 'v'.repeat(10_000));
     /** These IDs are outside the shared range, so each response is encoded for one watcher. */

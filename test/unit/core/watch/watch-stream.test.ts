@@ -212,7 +212,7 @@ describe('WatchStream, cancelling', () => {
 });
 
 describe('WatchStream, progress', () => {
-  it('responds to a progress request only if the stream has watchers and all are synced', () => {
+  it('responds to a progress request only if the stream has watchers, all are synced, and none starts at a future revision', () => {
     const world = new World();
     world.put('a');
     const stream = world.open();
@@ -231,7 +231,7 @@ describe('WatchStream, progress', () => {
     expect(stream.progress().map(summarize)).toEqual([{ watchId: -1n, '@': 4 }]);
   });
 
-  it('notifies quiet watchers that asked for it, not those that just had events', () => {
+  it('a periodic tick notifies watchers with progress_notify, except those with recent events or a future start revision', () => {
     const world = new World();
     const stream = world.open();
     stream.create({ k: 'a', progressNotify: true });

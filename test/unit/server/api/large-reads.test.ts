@@ -121,7 +121,7 @@ describe('LargeReads', () => {
     expect(done.indexOf('modest')).toBeLessThan(80);
   });
 
-  it('serves a burst of reads from one connection', async () => {
+  it('serves a burst of 5,000 reads from one connection without refusing any', async () => {
     const { done, start, settle } = rig();
     const client = new Client('a');
     for (let i = 0; i < 5000; i++) void start(client, 'read', 70);
@@ -129,7 +129,7 @@ describe('LargeReads', () => {
     expect(done).toEqual(Array(5000).fill('read'));
   });
 
-  it('refuses waiting reads above the limit on their memory', async () => {
+  it('refuses reads with "too many requests" once the queued reads hold too much memory', async () => {
     const { done, start, settle } = rig(256 * 1024 ** 2);
     const client = new Client('a');
     client.heldBytes = 1024 ** 2;
@@ -142,7 +142,7 @@ describe('LargeReads', () => {
     );
   });
 
-  it('keeps waiting reads from filling a small budget, which would block all of them', async () => {
+  it('refuses reads with "too many requests" before the queued reads alone fill a small memory budget', async () => {
     const { done, start, settle } = rig(100 * WAITER_BYTES);
     const client = new Client('a');
     for (let i = 0; i < RUNNING_MAX + 100; i++) void start(client, 'read', 1e9);
@@ -227,7 +227,7 @@ describe('LargeReads', () => {
     expect([done[1], isEvicted]).toEqual(['waiting', true]);
   });
 
-  it('runs only the oldest read while memory is short, and none while clients hold the memory', async () => {
+  it('finishes no read while clients hold the memory budget, and then finishes reads that exceed it oldest first', async () => {
     const { done, start, settle, held } = rig(1000);
     const client = new Client('a');
     void start(client, 'oldest', 10_000);

@@ -6,7 +6,7 @@ import { MaintenanceApi, type MaintenanceApiDeps } from '#server/api/maintenance
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 test.each([undefined, new Error('no space left')])(
-  'a requested defragmentation reports its start and its end (error: %s)',
+  'a requested defragmentation reports its start and end to the health service, and an automatic one does not (error: %s)',
   async (error) => {
     const seen: unknown[] = [];
     const flusher = { flush: (done: () => void) => done(), hold: (ready: () => void) => ready(), release: () => {} };

@@ -38,7 +38,7 @@ test('starts renewals concurrently, and responds in request order', async () => 
   expect(stream.isIdle).toBe(true);
 });
 
-test('repeats renewals whose responses have waited for a second, all at once', async () => {
+test('renews leases again, concurrently, if their responses have waited 1 s behind an earlier renewal on the stream', async () => {
   const { clock, calls, sent, succeed } = open(3);
   await succeed(1, 2);
   clock.advance(1000);
@@ -56,7 +56,7 @@ test('an error ends the stream after the responses before it', async () => {
   expect(sent).toEqual([0, 'Error: denied']);
 });
 
-test("requests wait at the connection's limit, and each other stream still runs one", async () => {
+test('renewals above the per-connection limit wait, but each stream may still run one, and other connections are unaffected', async () => {
   const slots = new RenewalSlots();
   const first = open(RENEWALS_PER_CONNECTION_MAX + 2, slots);
   expect(first.calls).toHaveLength(RENEWALS_PER_CONNECTION_MAX + 1);
@@ -68,7 +68,7 @@ test("requests wait at the connection's limit, and each other stream still runs 
   expect(first.stream.isSaturated).toBe(false);
 });
 
-test('concurrent renewals are limited across all connections', () => {
+test('concurrent renewals across all connections are capped at the global limit plus one per stream', () => {
   const slots = new RenewalSlots();
   const streams = Array.from({ length: 10 }, (_, connection) => open(1000, slots, connection));
   expect(streams.flatMap(({ calls }) => calls)).toHaveLength(RENEWALS_MAX + streams.length);

@@ -47,7 +47,7 @@ describe('LockApi', () => {
 });
 
 describe('KeyQueue', () => {
-  it('limits the concurrent scans of one queue, and not those of different queues', async () => {
+  it('runs at most 16 concurrent range scans per lock or election prefix, without limiting other prefixes', async () => {
     const scanned: string[] = [];
     const range = (_: unknown, { key }: { key: Uint8Array }): Promise<never> => {
       scanned.push(Buffer.from(key).toString());

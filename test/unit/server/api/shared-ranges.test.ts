@@ -100,7 +100,7 @@ describe('identical concurrent range requests', () => {
     expect((await next).revision).toBe(5);
   });
 
-  test('release a cancelled call at once, and free the result without it', async () => {
+  test('reject a cancelled request at once, and free the shared response when the remaining client releases it', async () => {
     const cancels: (() => void)[] = [];
     const staying = readRange();
     const leaving = readRange(ALL, { ...client(), onCancel: (callback) => void cancels.push(callback) });

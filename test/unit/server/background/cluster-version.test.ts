@@ -67,7 +67,7 @@ test('the cluster version is the lowest minor version of all members', async () 
   expect(state.set).toEqual(['3.5.0']);
 });
 
-test('the first cluster version is set without responses from all members, but later ones need them', async () => {
+test('the cluster version is set to 3.0.0 while a member does not respond, and is raised only once all members respond', async () => {
   const { state, monitor } = setUp('3.6.12', ['3.6.1', undefined]);
   await monitor.decide();
   await monitor.decide();

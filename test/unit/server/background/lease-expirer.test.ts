@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { LeaseExpirer, type LeaseExpirerDeps } from '#server/background/lease-expirer.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-test('no lease expires while the WAL hangs, and all are extended after a stall', () => {
+test('no lease expires while a WAL write hangs, and leases are extended by the election timeout only if it became a disk stall', () => {
   const clock = new ManualClock();
   const disk = { isWalWaiting: false, isStalled: false };
   const calls: string[] = [];

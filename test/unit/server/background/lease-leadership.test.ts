@@ -27,7 +27,7 @@ async function replaceLeader(cluster: ClusterRig): Promise<number> {
 }
 
 describe('a leader that was paused while another was elected', () => {
-  test('does not forward its lease revocations to the new leader', async () => {
+  test('does not revoke a lease that expired by its own clock but was renewed on the new leader', async () => {
     const cluster = await withLease();
     const old = cluster.member(1);
     const expirer = new LeaseExpirer(old.server);
@@ -47,7 +47,7 @@ describe('a leader that was paused while another was elected', () => {
     expect(cluster.member(2).kinds()).toEqual(['leaseGrant']);
   });
 
-  test('does not acknowledge a lease renewal', async () => {
+  test('does not acknowledge a lease renewal when it resumes while still cut off', async () => {
     const cluster = await withLease();
     const pausedMs = await replaceLeader(cluster);
     cluster.wake(1, pausedMs, 'lost');
@@ -67,7 +67,7 @@ describe('a leader that was paused while another was elected', () => {
   });
 });
 
-test('a renewal during a leadership transfer does not forward its checkpoint', async () => {
+test('a renewal that must clear a lease checkpoint during a leadership transfer fails with "not leader", and commits nothing', async () => {
   const cluster = await withLease();
   const old = cluster.member(1);
   old.lessor.checkpoint(LEASE, 1);

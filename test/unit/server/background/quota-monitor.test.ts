@@ -82,7 +82,7 @@ test("clears another member's NOSPACE alarm only once that member is removed", a
   expect(await alarmsAfterChecks()).toEqual([]);
 });
 
-test('clears a NOSPACE alarm that came with restored data, but not one that an operator raised for an unknown ID', async () => {
+test('clears a NOSPACE alarm of an unknown member ID that existed at startup, but not one raised later or one for ID 0', async () => {
   for (const id of [0n, UNKNOWN_ID]) alarms.activate(id, NOSPACE);
   core.noteEarlierAlarms();
   expect(await alarmsAfterChecks()).toEqual([0n]);
@@ -90,7 +90,7 @@ test('clears a NOSPACE alarm that came with restored data, but not one that an o
   expect(await alarmsAfterChecks()).toEqual([0n, UNKNOWN_ID]);
 });
 
-test('still clears its NOSPACE alarm if another request briefly cleared it just before', async () => {
+test('if another request clears its NOSPACE alarm first, it also clears the alarm when that is raised again', async () => {
   await core.raiseNoSpace();
   isChangedConcurrently = true;
   expect(await alarmsAfterChecks()).toEqual([]);

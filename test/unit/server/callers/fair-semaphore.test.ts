@@ -28,7 +28,7 @@ describe('FairSemaphore', () => {
     expect([outcomes.join(''), slots.hasFreeSlot]).toEqual(['abcaba', true]);
   });
 
-  it('refuses only the connection that has filled the queue', async () => {
+  it('refuses a request from the connection that has filled the queue, but still admits another connection', async () => {
     const { outcomes, acquire, release } = rig(4);
     for (const connection of 'aaaaab') acquire({ cancelled: false, connection });
     await release();

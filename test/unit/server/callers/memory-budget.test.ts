@@ -125,7 +125,7 @@ describe('MemoryBudget', () => {
     expect([reader, ...idle].some(({ isEvicted }) => isEvicted)).toBe(false);
   });
 
-  it('evicts no holder for a client that has stopped waiting', () => {
+  it('does not evict a stalled connection after the client that waited behind an active reader has stopped waiting', () => {
     const { clock, open, waiting } = rig(1_000_000);
     const [paused, reader] = [open(400_000), open(900_000)];
     waiting.push('another');
@@ -152,7 +152,7 @@ describe('MemoryBudget', () => {
     expect(held.total).toBe(401_000);
   });
 
-  it('does not evict a connection that keeps releasing memory, however much it holds', () => {
+  it('evicts a small stalled connection instead of a much larger one that keeps releasing memory', () => {
     const { held, clock, open } = rig(1_000_000);
     const [reader, stalled] = [open(5_000_000), open(600_000)];
     for (let i = 0; i < 8; i++) {
@@ -183,7 +183,7 @@ describe('MemoryBudget', () => {
     expect([stalled.isEvicted, held.isFull]).toEqual([false, true]);
   });
 
-  it('stops polling below the limit, and polls again above it', () => {
+  it('spares a connection that drops back below the limit, and evicts it when it later stalls far above the limit', () => {
     const { clock, open } = rig(1_000_000);
     const first = open(1_500_000);
     first.release(1_000_000);

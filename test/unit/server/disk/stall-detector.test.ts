@@ -78,7 +78,7 @@ test('a WAL that is always busy but makes progress is healthy', () => {
   }
 });
 
-test('the timeout grows with the election timeout', () => {
+test('the stall timeout is twice the election timeout, but at least 3 s', () => {
   expect([start(100).timeoutMs, start(1000).timeoutMs, start(5000).timeoutMs]).toEqual([3000, 3000, 10_000]);
 });
 
@@ -100,7 +100,7 @@ test('a short commit does not trigger a disk probe', () => {
   expect(probes).toBe(0);
 });
 
-test('a commit counts as stalled if the disk probe hangs too, and only one probe runs at a time', () => {
+test('a hanging database commit counts as stalled after 3 s if the disk probe hangs too, and only one probe runs at a time', () => {
   const detector = start();
   probeMs = 1e9;
   commits.begin();

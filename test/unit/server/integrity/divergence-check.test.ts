@@ -26,7 +26,7 @@ test.each([
   ['11000', '50000', 'alarm alarm - - -'],
   ['ee000', '00005', '- - alarm alarm alarm'],
 ])(
-  "with the inherited differences %s and the later differences %s, the members' actions are: %s",
+  "with extra keys per member (e = etcd) of %s before the first comparison and %s after it, the members' actions are: %s",
   async (inherited, later, actions) => {
     const cluster = new ComparedCluster(inherited.length);
     for (const [at, member] of cluster.members.entries()) {
@@ -54,7 +54,7 @@ describe('a difference between members that existed before the first comparison'
     expect([a.agreement.differing, a.agreement.agreed]).toEqual([[], [2n, 3n]]);
   });
 
-  test('in a value triggers no action when it first affects a write result', async () => {
+  test('triggers no action if it is in a value (HashKV) and later makes the revisions differ too', async () => {
     const [cluster, a, b] = threeMembers();
     a.kvHash = 2;
     await cluster.start();
@@ -64,7 +64,7 @@ describe('a difference between members that existed before the first comparison'
     expect(cluster.actions).toBe('- - -');
   });
 
-  test('in a value is hashed once per compaction, and the record stays bounded', async () => {
+  test('is rehashed once per compaction if it is in a value, until the hashes match, and at most 8 baselines are kept', async () => {
     const [cluster, a, b, c] = threeMembers();
     a.kvHash = 2;
     await cluster.start();
@@ -110,7 +110,7 @@ test('members that began with the empty state agree without a hash', async () =>
   expect([a.hashes, a.agreement.agreed]).toEqual([0, [2n, 3n]]);
 });
 
-test('a differing peer that sends no baselines is logged, but never gets the confirmation that would make it act', async () => {
+test('a differing digest from an older peer that sends no baselines is logged, but is never confirmed to that peer or acted on', async () => {
   const [cluster, old, b] = threeMembers();
   old.isSilent = true;
   await cluster.start();

@@ -39,7 +39,7 @@ test.each<{ conditions: Condition[]; reported: string[]; supplies: boolean }>([
   expect([integrity.peerConditions, supply.mock.calls.length > 0]).toEqual([row.reported, row.supplies]);
 });
 
-test('damage is recorded before the restart is requested, and only once', () => {
+test('on the first damage report only, a member gives up leading, records the damage and then requests a restart', () => {
   const steps: string[] = [];
   const integrity = integrityIn([], {
     raft: { neverLead: () => steps.push('never lead') },

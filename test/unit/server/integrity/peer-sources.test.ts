@@ -42,11 +42,11 @@ test.each<[Peer[], boolean, boolean]>([
   [['healthy', 'healthy', 'down'], true, false],
   [['healthy', 'healthy', 'healthy', 'down'], true, true],
   [['healthy', 'healthy', 'no-log', 'down'], true, false],
-])('peers %j supply a state: %s, a log: %s', async (peers, state, log) => {
+])('with peers %j, a damaged member can replace its database: %s, and its log: %s', async (peers, state, log) => {
   expect(await querySources(peers)).toEqual({ state, log });
 });
 
-test('counts the voters that were added since the member list was recorded', async () => {
+test('a log is not replaced while a voter that is missing from the local member list, but known to a peer, is down', async () => {
   expect(await querySources(['healthy', 'down'], { known: 2 })).toMatchObject({ log: false });
   expect(await querySources(['healthy', 'healthy'], { known: 2 })).toMatchObject({ log: true });
 });

@@ -36,7 +36,7 @@ function scrubberWith(freeBytes: number, keys = 0) {
   return { scrubber, guard, disk, pass, advance };
 }
 
-test('a scheduled scrub waits for free space, and counts its attempts until one completes', async () => {
+test('a scheduled scrub does not start on a nearly full volume, and counts the skipped attempts until one completes', async () => {
   const { scrubber, disk, pass, advance } = scrubberWith(200 * MB);
   scrubber.start(true);
   await advance(600_000);

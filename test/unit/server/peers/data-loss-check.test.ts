@@ -57,7 +57,7 @@ test('a peer that always takes 1.5 s to respond is eventually counted', async ()
   expect(findings).toEqual([UNDECIDED, UNDECIDED, { kind: 'new' }]);
 });
 
-test('a peer that waits for a state does not make an initial member believe that it is new', async () => {
+test('the data-loss check stays undecided if the only responding peer has a log but no database, and so lists no members', async () => {
   const progress = { lastIndex: 500, logTerm: 4, appliedIndex: 0 };
   const members = (urls: readonly string[]): Promise<PeerMembers> =>
     urls[0] === '1' ? Promise.resolve({ clusterId: 7n, members: [], progress }) : Promise.reject(new Error('down'));
@@ -69,7 +69,7 @@ test('a peer that waits for a state does not make an initial member believe that
   expect(await check.poll(new Map([1n, 2n].map((id) => [id, [`${id}`]])))).toEqual(UNDECIDED);
 });
 
-test('a member stops waiting for log entries once their only holder has lost them', async () => {
+test('a joining member trusts only the peer with the longest log, and switches to another when that peer loses its entries', async () => {
   const list = listOf([1n, 2n]);
   const lastIndexes = new Map([
     [1n, 40],
@@ -83,7 +83,7 @@ test('a member stops waiting for log entries once their only holder has lost the
   expect(await poll()).toEqual({ kind: 'undecided', trusted: new Set([2n]) });
 });
 
-test("a member does not wait for the voters to catch up with a learner's log", async () => {
+test("a joining member concludes that it is new if the voters' logs are equal, even if a learner's log is longer", async () => {
   const all = listOf([1n, 2n, 3n]);
   const list = { ...all, members: all.members.map((member) => ({ ...member, isLearner: member.id === 3n })) };
   const poll = joining(list, (id) =>

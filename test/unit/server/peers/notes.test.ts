@@ -33,7 +33,7 @@ test.each<Readonly<{ note: Note | MembersNote; hex: string }>>([
     },
     hex: '080b100218012000280230093a3f08001000180022377b226964223a312c227065657255524c73223a5b2270225d2c226e616d65223a2261222c22636c69656e7455524c73223a5b2263225d7d40085000586362106d656d6265727320726573706f6e73656800',
   },
-])('a $note.kind keeps its encoding', ({ note, hex }) => {
+])('a $note.kind message between members encodes to the recorded bytes, and decodes from them', ({ note, hex }) => {
   expect(Buffer.from(encodeMessage(encodeNote(1n, 2n, note))).toString('hex')).toBe(hex);
   expect(decodeNote(decodeMessage(Buffer.from(hex, 'hex')))).toMatchObject({ ...note, sender: 1n });
 });
@@ -41,6 +41,6 @@ test.each<Readonly<{ note: Note | MembersNote; hex: string }>>([
 test.each([
   ['has an unknown kind', MessageType.MsgSnapStatus, 'later kind'],
   ['is a Raft message', MessageType.MsgHeartbeat, 'digest'],
-])('a message that %s is no note', (_name, type, kind) => {
+])('decodeNote returns undefined for a message that %s', (_name, type, kind) => {
   expect(decodeNote({ ...newMessage(type, 1n), context: utf8Encode(kind) })).toBeUndefined();
 });

@@ -86,7 +86,7 @@ function initialMember(
 }
 
 describe('an initial member', () => {
-  test('does not wait for initial members that have not started yet', async () => {
+  test('accepts Raft messages from a peer that lists no member as started, although the third member refuses connections', async () => {
     expect(await initialMember({ 2: list() }).requestVoteFrom(2)).toBe(1);
   });
 
@@ -98,11 +98,11 @@ describe('an initial member', () => {
     expect(state.delivered).toHaveLength(1);
   });
 
-  test('joins a running cluster if all peers report that it has never run', async () => {
+  test('accepts Raft messages from a running cluster if all peers report that it has never run', async () => {
     expect(await initialMember({ 2: list(2, 3), 3: list(2, 3) }).requestVoteFrom(2)).toBe(1);
   });
 
-  test('does not trust a lagging peer alone, and exits once another peer reports its earlier run', async () => {
+  test('accepts no Raft message while one peer of a running cluster is down, and exits once that peer reports its earlier run', async () => {
     const { state, requestVoteFrom } = initialMember({ 2: list(3) });
     expect(await requestVoteFrom(2)).toBe(0);
     state.responses[3] = list(1, 2, 3);
@@ -119,7 +119,7 @@ describe('an initial member', () => {
     expect(await requestVoteFrom(2)).toBeGreaterThan(0);
   });
 
-  test('waits until all peers hold the entries that it may have acknowledged in an earlier run', async () => {
+  test('accepts messages from a lagging peer only once that peer has the entries that this member may have acknowledged earlier', async () => {
     const { state, requestVoteFrom } = initialMember({ 2: list(3), 3: list(3) }, 2);
     state.lastIndexes = { 2: 7, 3: 6 };
     expect(await requestVoteFrom(3)).toBe(0);
@@ -127,7 +127,7 @@ describe('an initial member', () => {
     expect(await requestVoteFrom(3)).toBeGreaterThan(0);
   });
 
-  test('accepts messages only from a peer that holds those entries while the others lack them', async () => {
+  test('accepts messages only from the peer with the longest log, until it has applied those entries itself', async () => {
     const { state, requestVoteFrom } = initialMember({ 2: list(3), 3: list(3) }, 2);
     state.lastIndexes = { 2: 7, 3: 0 };
     expect([await requestVoteFrom(3), await requestVoteFrom(2), await requestVoteFrom(3)]).toEqual([0, 1, 1]);

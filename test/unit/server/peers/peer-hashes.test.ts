@@ -11,7 +11,7 @@ function rig(): { hashes: PeerHashes; jobs: { finish: () => void; fail: (error: 
   return { hashes: new PeerHashes(compute), jobs };
 }
 
-test('a repeated request gets the result of the running hash', async () => {
+test('concurrent HashKV requests from peers for the same revision share one computation', async () => {
   const { hashes, jobs } = rig();
   const results = Promise.all([hashes.at(5, 100), hashes.at(6, 100), hashes.at(5, 100)]);
   expect(jobs).toHaveLength(2);

@@ -110,7 +110,7 @@ describe('a received snapshot', () => {
     expect(state).toMatchObject({ discarded: [10, 20], steps: [] });
   });
 
-  test('is also stored by a learner', async () => {
+  test('is stored if it lists this member as a learner', async () => {
     const { state, service } = setUp();
     const members = confState({ voters: [2n], learners: [1n] });
     await service.receiveSnapshot(snapshotMessage(10, 5, members), database());

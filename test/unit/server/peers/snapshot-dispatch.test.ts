@@ -130,19 +130,22 @@ describe('SnapshotDispatch', () => {
     ['an unreadable database', false],
     ['a failed transfer', false],
     ['a completed transfer', true],
-  ])('after %s, the next state request is accepted: %s', async (outcome, isAccepted) => {
-    const { clock, state, dispatch, settle } = setUp(outcome === 'a full WAL' ? 9 : 10);
-    expect([dispatch.supply(7n), dispatch.supply(7n)]).toEqual([true, true]);
-    if (outcome === 'an unreadable database') state.opened.reject(new Error('EIO'));
-    else state.opened.resolve();
-    await settle();
-    state.sent[0]?.source.done(isAccepted);
-    clock.advance(7000);
-    await settle();
-    expect([dispatch.supply(8n), dispatch.supply(7n), dispatch.supply(7n)]).toEqual([true, isAccepted, true]);
-  });
+  ])(
+    "after a snapshot requested by a peer ends in %s, that peer's next request is accepted at once: %s",
+    async (outcome, isAccepted) => {
+      const { clock, state, dispatch, settle } = setUp(outcome === 'a full WAL' ? 9 : 10);
+      expect([dispatch.supply(7n), dispatch.supply(7n)]).toEqual([true, true]);
+      if (outcome === 'an unreadable database') state.opened.reject(new Error('EIO'));
+      else state.opened.resolve();
+      await settle();
+      state.sent[0]?.source.done(isAccepted);
+      clock.advance(7000);
+      await settle();
+      expect([dispatch.supply(8n), dispatch.supply(7n), dispatch.supply(7n)]).toEqual([true, isAccepted, true]);
+    },
+  );
 
-  test('a stop closes a copy that waits for the WAL', async () => {
+  test('stop() closes, without sending it, a snapshot that is waiting for its entries to become durable in the WAL', async () => {
     const { state, dispatch, settle } = setUp(9);
     state.opened.resolve();
     dispatch.supply(7n);

@@ -32,7 +32,7 @@ async function findingOf(hasRun: boolean, alter = (message: Message): Message | 
   return (await check.poll(others)).kind;
 }
 
-test('the peers report whether the member has run', async () => {
+test('a member that cannot dial its peers learns over their incoming streams whether it has run before', async () => {
   expect([await findingOf(false), await findingOf(true)]).toEqual(['new', 'has-run']);
 });
 

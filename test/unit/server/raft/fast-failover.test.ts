@@ -15,7 +15,7 @@ async function killLeader(cluster: ClusterRig, id: number, notified: readonly nu
 }
 
 test.each([true, false])(
-  'the member with the lowest ID is elected well before the election timeout, with --pre-vote=%s',
+  "after the leader's process exits, the member with the lowest ID is elected within 100 ms, with --pre-vote=%s",
   async (preVote) => {
     const cluster = new ClusterRig(3, { preVote });
     await killLeader(cluster, 2, [1, 3]);
@@ -26,7 +26,7 @@ test.each([true, false])(
   },
 );
 
-test('the member with the next lowest ID is elected if the lowest is unreachable', async () => {
+test("after the leader's process exits, the member with the next lowest ID is elected within 250 ms if the lowest is unreachable", async () => {
   const cluster = new ClusterRig(5);
   await killLeader(cluster, 5, [2, 3, 4]);
   cluster.cutOff.add(1n);
@@ -34,7 +34,7 @@ test('the member with the next lowest ID is elected if the lowest is unreachable
   expect(leaders(cluster, [2, 3, 4])).toEqual([2n, 2n, 2n]);
 });
 
-test('a member that campaigned before the others noticed the exit does not block the next candidate', async () => {
+test("if the first candidate campaigns before its peer notices the leader's exit, that peer is elected within 250 ms of noticing", async () => {
   const cluster = new ClusterRig(3);
   await killLeader(cluster, 3, [1]);
   await cluster.advance(60);
@@ -46,7 +46,7 @@ test('a member that campaigned before the others noticed the exit does not block
 });
 
 test.each([40, 130, 300])(
-  'the only member with a complete log campaigns again if its peer notices the exit %d ms later',
+  "the only member with a complete log is still elected quickly if its peer notices the leader's exit %d ms later",
   async (lateMs) => {
     const cluster = new ClusterRig(3);
     await cluster.elect(3);
@@ -78,7 +78,7 @@ test.each([true, false])(
   },
 );
 
-test('ignores the exit of a follower', async () => {
+test('the leader is unchanged by a report that a follower has exited, or by a report to the leader of its own exit', async () => {
   const cluster = new ClusterRig(3);
   await cluster.elect(3);
   cluster.member(1).node.reportGone(2n);

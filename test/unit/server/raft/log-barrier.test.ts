@@ -20,7 +20,7 @@ test('untilDurable resolves when the WAL is synced, and rejects on abort or time
   await expect(late).rejects.toThrow('lacks entry 9');
 });
 
-test('the timeout restarts only when the durable index advances', async () => {
+test('the timeout of untilDurable restarts only when the durable index advances', async () => {
   const clock = new ManualClock();
   const raft = { committed: 9, durableIndex: 3 };
   const barrier = new LogBarrier({ raft, clock, timeoutMs: 7000 });

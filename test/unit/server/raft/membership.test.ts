@@ -103,7 +103,7 @@ describe('at startup', () => {
 });
 
 describe('this member', () => {
-  test('advertises the peer URLs in the cluster membership, regardless of its flags', () => {
+  test('advertises the peer URLs in the cluster membership, and the new ones after a member update', () => {
     const { state, membership } = setUp([1n, 2n]);
     expect(state.own).toEqual(['http://1:2380']);
     const moved = memberOf(1n, { peerURLs: ['http://moved:1'] });
@@ -126,7 +126,7 @@ describe('a membership change', () => {
     expect([...state.peers.keys()]).toEqual([2n, 3n, 4n]);
   });
 
-  test('updates the peer URLs of a member, without making the local member its own peer', () => {
+  test('updates the peer URLs of a remote or the local member, and never adds the local member as a transport peer', () => {
     const { cluster, state, membership } = setUp([1n, 2n]);
     expect(membership.apply(update(2n, 'http://new:1', 'http://new:2'))).toBeUndefined();
     expect(membership.apply(update(1n, 'http://self:1'))).toBeUndefined();

@@ -36,7 +36,7 @@ describe('proposals', () => {
 });
 
 describe('ReadIndex requests', () => {
-  it('are counted as slow if they time out, and as failed if the leader is lost', async () => {
+  it('are counted as slow on a timeout and again on a late response, and as failed on a leader change although the retry succeeds', async () => {
     const clock = new ManualClock();
     const contexts: Uint8Array[] = [];
     const batcher = new ReadIndexBatcher({

@@ -117,7 +117,7 @@ describe('proposals', () => {
     expect(outcomes.map(({ text }) => text)).toEqual(['ok', 'ok', 'ok']);
   });
 
-  test('are not acknowledged to the leader or the client before they are durable', async () => {
+  test('are not acknowledged to the leader or the client until a follower has synced them to its WAL', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     for (const id of [2, 3]) cluster.member(id).log.isSlow = true;
@@ -130,15 +130,18 @@ describe('proposals', () => {
     expect(cluster.member(1).raft.status().progress.get(2n)?.match).toBe(1);
   });
 
-  test.each([1, 2])('do not wait for the disk of member %d, which the quorum does not need', async (id) => {
-    const cluster = new ClusterRig(3);
-    await cluster.elect(1);
-    const member = cluster.member(id);
-    member.log.isSlow = true;
-    const outcome = put(member, 'k');
-    await cluster.advance(200);
-    expect([outcome.text, member.raft.appliedIndex, member.raft.durableIndex]).toEqual(['ok', 2, 1]);
-  });
+  test.each([1, 2])(
+    'made on member %d (1 is the leader) succeed before its own WAL is synced, if the other two have synced them',
+    async (id) => {
+      const cluster = new ClusterRig(3);
+      await cluster.elect(1);
+      const member = cluster.member(id);
+      member.log.isSlow = true;
+      const outcome = put(member, 'k');
+      await cluster.advance(200);
+      expect([outcome.text, member.raft.appliedIndex, member.raft.durableIndex]).toEqual(['ok', 2, 1]);
+    },
+  );
 
   test('fail with "server stopped" once the member stops, both pending and new ones', async () => {
     const cluster = new ClusterRig(3);
@@ -169,13 +172,16 @@ describe('after a leader change', () => {
     return [cluster, outcome];
   }
 
-  test.each([0, 10, 20, 30, 40, 50, 60])('a write that was %d ms old is applied exactly once', async (ageMs) => {
-    const [cluster, outcome] = await failOver((rig) => put(rig.member(3), 'k'), ageMs);
-    expect(outcome.text).toBe('ok');
-    cluster.cutOff.clear();
-    await cluster.advance(ELECTION_MS);
-    for (const member of cluster.members) expect(keysOf(member)).toEqual(['k']);
-  });
+  test.each([0, 10, 20, 30, 40, 50, 60])(
+    'a write proposed on a follower %d ms before the leader was cut off succeeds, and is applied exactly once',
+    async (ageMs) => {
+      const [cluster, outcome] = await failOver((rig) => put(rig.member(3), 'k'), ageMs);
+      expect(outcome.text).toBe('ok');
+      cluster.cutOff.clear();
+      await cluster.advance(ELECTION_MS);
+      for (const member of cluster.members) expect(keysOf(member)).toEqual(['k']);
+    },
+  );
 
   test('an applied write whose response waits for the NOSPACE alarm is not proposed again', async () => {
     const [cluster, outcome] = await failOver((rig) => {
@@ -216,7 +222,7 @@ describe('after a leader change', () => {
     expect(outcome.text).toContain(error);
   });
 
-  test('5,000 pending writes are repeated, although the link holds only 1,000 messages', async () => {
+  test('5,000 pending writes on each follower are all applied once, although the link holds only 1,000 messages', async () => {
     let outcomes: Outcome[] = [];
     const [cluster] = await failOver((rig) => {
       outcomes = [2, 3].flatMap((id) => Array.from({ length: 5000 }, () => put(rig.member(id), 'k', { ...SELF })));
@@ -228,16 +234,19 @@ describe('after a leader change', () => {
 });
 
 describe('a write whose client may have given up', () => {
-  test.each(['cancelled', 'past its deadline'])('is not proposed once it is %s', async (state) => {
-    const cluster = new ClusterRig(3);
-    const member = cluster.member(2);
-    const caller = { ...SELF, deadlineMs: member.clock.monotonicMs() + (state === 'cancelled' ? 5000 : 210) };
-    const outcome = put(member, 'old', caller);
-    await cluster.advance(200);
-    caller.cancelled = state === 'cancelled';
-    await cluster.elect(3);
-    expect([outcome.text, keysOf(member)]).toEqual([expect.stringContaining('context'), []]);
-  });
+  test.each(['cancelled', 'past its deadline'])(
+    'is not proposed if it is %s while it waits for a leader',
+    async (state) => {
+      const cluster = new ClusterRig(3);
+      const member = cluster.member(2);
+      const caller = { ...SELF, deadlineMs: member.clock.monotonicMs() + (state === 'cancelled' ? 5000 : 210) };
+      const outcome = put(member, 'old', caller);
+      await cluster.advance(200);
+      caller.cancelled = state === 'cancelled';
+      await cluster.elect(3);
+      expect([outcome.text, keysOf(member)]).toEqual([expect.stringContaining('context'), []]);
+    },
+  );
 
   test.each([
     ['leader', undefined, []],
@@ -245,7 +254,7 @@ describe('a write whose client may have given up', () => {
     ['leader', 60_000, ['old']],
     ['follower', 60_000, ['old']],
   ])(
-    'on a partitioned %s, with the deadline %s, leaves the keys %j after the partition heals',
+    'on a partitioned %s is retried after healing only if it has a deadline: the deadline %s leaves the keys %j',
     async (role, deadlineMs, keys) => {
       const cluster = new ClusterRig(3);
       await cluster.elect(role === 'leader' ? 1 : 3);

@@ -152,7 +152,7 @@ describe('WriteAdmission', () => {
     },
   );
 
-  it("keeps serving an overloaded connection within its client's deadline", () => {
+  it("serves 95% of the capacity within the client's 1 s deadline while that client sends twice the capacity", () => {
     const flood = clientOf('pods', 6, 500, { timeoutMs: 1000 });
     new Member().run(5000, flood);
     expect(flood.latenciesMs.filter((ms) => ms < 1000).length).toBeGreaterThan(0.95 * 3 * 5000);
@@ -162,7 +162,7 @@ describe('WriteAdmission', () => {
     [3, 10],
     [3, 1500],
     [6, 3000],
-  ])('serves a burst that takes %d s and arrives within %d ms', (seconds, arrivalMs) => {
+  ])('refuses no write of a burst that takes %d s to apply and arrives within %d ms', (seconds, arrivalMs) => {
     const [member, client] = [new Member(), clientOf('pods', (3000 * seconds) / arrivalMs, 5000)];
     member.run(arrivalMs, client);
     member.run(REQUEST_MS);
@@ -172,11 +172,14 @@ describe('WriteAdmission', () => {
   it.each([
     [192, 48],
     [16_384, 512],
-  ])('with %d MiB of memory, holds %d MiB of writes and still serves other connections', (memoryMiB, pendingMiB) => {
-    const [flood, leases] = [clientOf('pods', 600, 1024 ** 2), clientOf('leases', 1, 500)];
-    new Member(memoryMiB * 1024 ** 2).run(1, flood, leases);
-    expect([flood.refused, leases.refused]).toEqual([600 - pendingMiB, 0]);
-  });
+  ])(
+    "with %d MiB of memory, refuses a connection's writes beyond %d MiB pending, but still admits another connection",
+    (memoryMiB, pendingMiB) => {
+      const [flood, leases] = [clientOf('pods', 600, 1024 ** 2), clientOf('leases', 1, 500)];
+      new Member(memoryMiB * 1024 ** 2).run(1, flood, leases);
+      expect([flood.refused, leases.refused]).toEqual([600 - pendingMiB, 0]);
+    },
+  );
 
   it("keeps another client's latency low during the first burst of a flood", () => {
     const [member, flood] = [new Member(), closedLoop('pods', 10_000, 100, { applyMs: 0.04 })];
@@ -192,7 +195,7 @@ describe('WriteAdmission', () => {
     expect(cost.ms).toBe(250);
   });
 
-  it('keeps the share of small writes beside several connections with large ones', () => {
+  it('keeps the latency of small writes below 500 ms beside four connections that flood with 1 MB writes', () => {
     const large = Array.from({ length: 4 }, (_, at) => closedLoop(`large ${at}`, 10, 1_000_000, { applyMs: 20 }));
     const [member, leases] = [new Member(), clientOf('leases', 0.5, 500, { applyMs: 0.05 })];
     member.run(1000, ...large);
@@ -231,7 +234,7 @@ describe('WriteAdmission', () => {
     [150, 500_000, 10, 100],
     [300, 500_000, 10, 100],
   ])(
-    'uses most of the capacity if a commit takes %d ms, with writes of %d bytes',
+    'reaches most of the apply throughput if a commit takes %d ms, with writes of %d bytes',
     (commitMs, bytes, applyMs, perSecond) => {
       const [member, client] = [new Member(), closedLoop('bulk', perSecond, bytes, { applyMs })];
       member.commitMs = commitMs;
@@ -242,7 +245,7 @@ describe('WriteAdmission', () => {
     },
   );
 
-  it('queues at most 12 MiB on a slow link', () => {
+  it("keeps a light client's latency below 1.3 s while bulk writes saturate a 12 MB/s link", () => {
     const [member, bulk, leases] = [new Member(), closedLoop('bulk', 100, 500_000), clientOf('leases', 0.01, 500)];
     member.bytesPerMs = 12_000;
     member.run(5000, bulk, leases);
@@ -261,7 +264,7 @@ describe('WriteAdmission', () => {
     expect([leases.refused, leases.latenciesMs.length]).toEqual([0, 15]);
   });
 
-  it('shares the capacity by bytes', () => {
+  it('shares the capacity by bytes: a connection with 1 KiB writes completes about 10 times as many as one with 19 KiB writes', () => {
     const [large, small] = [
       clientOf('large', 40, 19 * 1024, { applyMs: 0.05 }),
       clientOf('small', 40, 1024, { applyMs: 0.05 }),
@@ -270,7 +273,7 @@ describe('WriteAdmission', () => {
     expect(small.latenciesMs.length / large.latenciesMs.length).toBeCloseTo(10, -0.5);
   });
 
-  it('refuses nothing after 3 s without a leader', () => {
+  it('queues writes during a 3 s stall, and drains the queue afterwards without refusing any', () => {
     const [member, client] = [new Member(), clientOf('pods', 1.5, 5000)];
     member.isStalled = true;
     member.run(3000, client);
@@ -280,7 +283,7 @@ describe('WriteAdmission', () => {
     expect([client.refused, member.admission.queued]).toEqual([0, 0]);
   });
 
-  it('continues after the network has lost a full window', () => {
+  it('proposes the queued writes even if a full window of earlier proposals was lost', () => {
     const [member, client] = [new Member(), clientOf('pods', 1, 100_000)];
     member.isStalled = true;
     member.run(200, client);
@@ -291,7 +294,7 @@ describe('WriteAdmission', () => {
     expect(client.latenciesMs.length).toBe(200 - lost);
   });
 
-  it('refuses the writes of a burst that would time out after their proposal', () => {
+  it('refuses the excess of a burst that cannot be applied within the request timeout, and completes every other write', () => {
     const [member, client] = [new Member(), clientOf('pods', 2400, 5000)];
     member.run(10, client);
     member.run(REQUEST_MS);
@@ -299,7 +302,7 @@ describe('WriteAdmission', () => {
     expect(member.admission.refused).toBe(24_000 - client.latenciesMs.length);
   });
 
-  it('proposes nothing while applying is far behind', () => {
+  it('queues writes while more than 5,000 entries are unapplied, and completes them afterwards', () => {
     const [member, client] = [new Member(), clientOf('pods', 1, 100)];
     member.unappliedEntries = 5001;
     member.run(300, client);

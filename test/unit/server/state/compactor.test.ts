@@ -49,7 +49,7 @@ test('a compaction with configured pauses sleeps after each batch', () => {
   expect(durationOf(10_000, { batchRevisions: 100, sleepMs: 50 })).toBeGreaterThanOrEqual(99 * 50);
 });
 
-test('a compaction prepares the next batch during a commit unless clients write, and leaves gaps between commits', () => {
+test("a compaction prepares its next batch during a commit unless clients write, and never starts a commit from the last one's callback", () => {
   const clock = new ManualClock();
   let pendingBytes = 0;
   const commits: (() => void)[] = [];
@@ -119,7 +119,7 @@ function rateBeside(writesPerSecond: number, isAwaited = false): number {
   return versions / 10;
 }
 
-test('under write load, a compaction runs slightly faster than the writes, and never below its minimum rate', () => {
+test('under write load, a compaction deletes versions at 1.25 times the write rate, but at least 1,500 per second', () => {
   expect(rateBeside(10_000) / 12_500).toBeCloseTo(1, 1);
   expect(rateBeside(500) / 1500).toBeCloseTo(1, 1);
 });

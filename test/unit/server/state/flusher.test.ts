@@ -58,7 +58,7 @@ function setUp() {
 }
 
 describe('Flusher', () => {
-  it('commits a frozen batch once the WAL has reached it, however much was applied since', () => {
+  it("delays a database commit until the WAL is durable up to the batch's applied index, but not for entries applied later", () => {
     const { clock, flusher, apply, stored, syncTo } = setUp();
     syncTo(0);
     apply(10_000);
@@ -77,18 +77,21 @@ describe('Flusher', () => {
     { bytes: 10, syncMs: 2000, index: 0 },
     { bytes: 10_000, syncMs: 100, index: 1 },
     { bytes: 10_000, syncMs: 2000, index: 0 },
-  ])('waits only briefly for the WAL when it finishes: %o', ({ bytes, syncMs, index }) => {
-    const { clock, flusher, apply, stored, syncTo } = setUp();
-    syncTo(0);
-    apply(bytes);
-    let done = 0;
-    flusher.finish(() => done++);
-    clock.after(syncMs, () => syncTo(1));
-    clock.advance(600);
-    expect(done).toBe(1);
-    clock.advance(5000);
-    expect([done, stored()]).toEqual([1, index]);
-  });
+  ])(
+    'finish() commits pending changes if the WAL syncs soon, and otherwise ends without committing them: %o',
+    ({ bytes, syncMs, index }) => {
+      const { clock, flusher, apply, stored, syncTo } = setUp();
+      syncTo(0);
+      apply(bytes);
+      let done = 0;
+      flusher.finish(() => done++);
+      clock.after(syncMs, () => syncTo(1));
+      clock.advance(600);
+      expect(done).toBe(1);
+      clock.advance(5000);
+      expect([done, stored()]).toEqual([1, index]);
+    },
+  );
 
   it('commits the changes together with the applied index once per interval', () => {
     const { clock, flushed, apply, stored } = setUp();
@@ -148,7 +151,7 @@ describe('Flusher', () => {
       expect(noSpaceReports.at(-1)).toBeUndefined();
     });
 
-    it('delays finish() only until a resumed hold is released', () => {
+    it('does not keep finish() waiting after release() of a hold that had let commits resume', () => {
       const { clock, flusher, refusals, apply } = refusing();
       refusals.left = 1000;
       flusher.hold(
@@ -195,7 +198,7 @@ describe('Flusher', () => {
     expect([flushed.at(-1), done, stored(), flusher.isFull]).toEqual([2, 1, 2, false]);
   });
 
-  it('periodically attempts a commit that appears not to fit, because it may free space', () => {
+  it('attempts a commit every 15 s even if it appears not to fit on the disk, because it may free space', () => {
     const { clock, disk, flushed, apply, stored } = setUp();
     disk.hasRoom = false;
     apply();

@@ -27,7 +27,7 @@ function setUp(isCold: boolean) {
   return { reads, clock, prefetcher, waiting };
 }
 
-it('delays each entry until its keys are read', async () => {
+it('with an uncached database, each entry waits to be applied until a worker has prefetched its keys', async () => {
   const { reads, waiting } = setUp(true);
   expect(waiting()).toEqual([1, 2, 3]);
   reads[0]?.end();
@@ -46,7 +46,7 @@ it('stops waiting for prefetches once the worker thread has hung', () => {
   expect([waiting(), prefetcher.mustWait(update(4)), reads.length]).toEqual([[], false, 1]);
 });
 
-it('does nothing while the database is cached', () => {
+it('neither prefetches keys nor delays entries while the database is cached', () => {
   const { reads, waiting } = setUp(false);
   expect([waiting(), reads]).toEqual([[], []]);
 });

@@ -32,7 +32,7 @@ function setUp(...spaces: (VolumeSpace | undefined)[]) {
   return { state, guard };
 }
 
-test('reserves 5% of a small volume, plus space for unflushed changes', () => {
+test('reserves 5% of a small volume, and admits a write only if the rest holds three times the new and unflushed bytes', () => {
   const { state, guard } = setUp({ freeBytes: 20 * MIB, totalBytes: 100 * MIB });
   expect(guard.hasRoom(4.9 * MIB)).toBe(true);
   state.clock.advance(100);
@@ -104,7 +104,7 @@ test("the reserve for deletions applies only to the database's volume, not to th
   expect(guard.hasSpaceToCommit()).toBe(true);
 });
 
-test('refuses writes while there is still space to delete all keys', () => {
+test('refuses new writes early enough that a deletion of all keys can still be committed', () => {
   const { state, guard } = setUp({ freeBytes: 50 * MIB, totalBytes: 100 * MIB });
   state.keys = { count: 100_000, bytes: 4_000_000 };
   expect(guard.hasRoom(MIB)).toBe(true);

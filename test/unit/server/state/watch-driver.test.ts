@@ -39,7 +39,7 @@ test('an unsynced watcher catches up with writers that add 500 revisions per eve
   expect(position).toBeGreaterThanOrEqual(hub.currentRev);
 });
 
-test('the events of a large revision do not wait for writes', () => {
+test('the events of a large revision are delivered at full speed even while writes are waiting', () => {
   const clock = new FakeClock();
   let slices = 0;
   const hub = { behind: true, owesHistory: true, currentRev: 1, catchUp: () => ++slices < 100 };

@@ -150,7 +150,7 @@ function farBehind(): { threads: Threads; sink: RecordingSink } {
 const eventsIn = ({ responses }: RecordingSink): number =>
   responses.reduce((sum, { events }) => sum + events.length, 0);
 
-test('history is read on the main thread while the workers are busy', () => {
+test('a watcher catches up on the main thread after its history read has waited 1 s for a busy worker', () => {
   const { threads, sink } = farBehind();
   threads.isBusy = true;
   while (threads.hub.catchUp(20));
