@@ -46,7 +46,7 @@ test('a write that timed out is counted, and the next one succeeds although the 
   expect([store.modRevision, tally.writes.count]).toEqual([2, 1]);
 });
 
-test('a failed revision guard ends the run unless an earlier write failed', async () => {
+test('an unexpected mod revision in a guarded write fails the benchmark run', async () => {
   const { store, writer, put } = setUp();
   store.modRevision = 9;
   put();

@@ -90,7 +90,7 @@ test('a case that hangs fails with a timeout', async () => {
   expect(result?.failures[0]?.error).toBe('not done after 20 ms');
 });
 
-test('a baseline build runs its own rounds in place of quorate', async () => {
+test("a baseline build gets its own rounds beside quorate's, in which the case sees it as quorate", async () => {
   const version: BenchCase = {
     name: 'version',
     title: '',

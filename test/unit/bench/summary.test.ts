@@ -85,7 +85,7 @@ const SMALLER: Results = {
   versions: { quorate: '0.3.0', etcd: '3.7.4', baseline: 'old' },
 };
 
-test('a smaller run is shown with its conditions and baseline, and replaces only an equivalent run', () => {
+test('a run with a reduced workload is shown with its conditions and baseline, and replaces only an equivalent run', () => {
   const runs = withRun(withRun(RUNS, SMALLER), SMALLER);
   expect(runs).toEqual([SMALLER, ...RUNS]);
   expect(summaryTables(runs, [PUT])).toContain('| rounds | quorate old |');

@@ -90,23 +90,26 @@ describe.skipIf(!hasHelm)('the chart', { timeout: 60_000 }, () => {
   const restoring = (token: string): Resource[] =>
     render({ stopped: true, backup: { url: 's3://a/b' }, restore: { token } });
 
-  test('shows a restore token outside of the hooks, which Argo CD does not compare', () => {
+  test('renders a different StatefulSet for each restore token, so that Argo CD sees the change', () => {
     const sets = ['', 'a', 'b'].map((token) => JSON.stringify(ofKind(restoring(token), 'StatefulSet')));
     expect(new Set(sets).size).toBe(3);
   });
 
-  test.each([true, false])('restores once per token (the volume had data: %s)', (hadData) => {
-    const cwd = mkdtempSync(join(tmpdir(), 'quorate-volume-'));
-    onTestFinished(() => rmSync(cwd, { recursive: true }));
-    const args = ofKind(restoring('a'), 'Job')[0]!.spec.template.spec.initContainers![0]!.command.slice(1);
-    const keepOldData = () => spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
-    if (hadData) mkdirSync(join(cwd, 'data/old'), { recursive: true });
-    expect(keepOldData().status).toBe(0);
-    mkdirSync(join(cwd, 'data/restored'), { recursive: true });
-    expect(keepOldData()).toMatchObject({ status: 1, stderr: expect.stringContaining('already used') });
-    expect(readdirSync(join(cwd, 'data'))).toEqual(['restored']);
-    expect(readdirSync(join(cwd, 'data.before-a'))).toEqual(hadData ? ['old'] : []);
-  });
+  test.each([true, false])(
+    'has a restore Job that sets old data aside, and refuses a token that was already used (the volume had data: %s)',
+    (hadData) => {
+      const cwd = mkdtempSync(join(tmpdir(), 'quorate-volume-'));
+      onTestFinished(() => rmSync(cwd, { recursive: true }));
+      const args = ofKind(restoring('a'), 'Job')[0]!.spec.template.spec.initContainers![0]!.command.slice(1);
+      const keepOldData = () => spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
+      if (hadData) mkdirSync(join(cwd, 'data/old'), { recursive: true });
+      expect(keepOldData().status).toBe(0);
+      mkdirSync(join(cwd, 'data/restored'), { recursive: true });
+      expect(keepOldData()).toMatchObject({ status: 1, stderr: expect.stringContaining('already used') });
+      expect(readdirSync(join(cwd, 'data'))).toEqual(['restored']);
+      expect(readdirSync(join(cwd, 'data.before-a'))).toEqual(hadData ? ['old'] : []);
+    },
+  );
 
   test('takes the pod management policy of a member without a volume from the values', () => {
     const values = { members: 1, persistence: { enabled: false }, backup: { url: 's3://a/b' } };

@@ -26,7 +26,7 @@ describe('the release check', () => {
     ['a part that is killed', null, undefined, 1],
     ['a part that skips all of its tests', 0, { passed: 0, skipped: ['a'] }, 3],
     ['a part that exits without running vitest', 0, undefined, 3],
-  ] as const)('has the right exit status after %s', ([, status, tally, expected]) => {
+  ] as const)('exits with 0 if passed, 1 if failed and 3 if no test ran: %s', ([, status, tally, expected]) => {
     expect(exitStatus([resultOf('part', status, tally)])).toBe(expected);
   });
 

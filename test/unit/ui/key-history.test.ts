@@ -91,7 +91,7 @@ describe('events of earlier generations of a key', () => {
     expect(revisions(await earlierGenerations(store(), KEY, 20, 10, 5000))).toEqual([8, 6, 5, 3]);
   });
 
-  test('end after a quiet period if the key is deleted', async () => {
+  test('are all returned once the watch goes quiet, if no current generation bounds them', async () => {
     expect(revisions(await earlierGenerations(store(), KEY, Infinity, 100, 30))).toEqual([40, 31, 30, 20, 8, 6, 5, 3]);
   });
 

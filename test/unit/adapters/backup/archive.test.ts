@@ -7,7 +7,7 @@ import { MemoryStore } from './memory-store.ts';
 
 const never = new AbortController().signal;
 
-test('times out if opening the destination hangs, and never opens it twice concurrently', async () => {
+test('calls to the backup destination time out after 60 s if opening it hangs, and it is opened only once', async () => {
   const clock = new ManualClock();
   const openings: PromiseWithResolvers<ObjectStore>[] = [];
   const openStore = (): Promise<ObjectStore> => {
@@ -31,7 +31,7 @@ test('times out if opening the destination hangs, and never opens it twice concu
   await archive.close();
 });
 
-test('recovers once a hanging destination responds', async () => {
+test('listing the backup succeeds again once a destination whose opening timed out responds', async () => {
   const clock = new ManualClock();
   const store = new MemoryStore(new SeededRandom(1));
   store.heal();

@@ -72,7 +72,7 @@ test("the writer's check detects log objects of a diverged cluster in its own ge
   expect(await checkOf(leader, store).problems()).toEqual(['mixed']);
 });
 
-test("a follower's check detects a wrong key, an empty destination and an outdated copy", async () => {
+test("a follower's check detects a wrong key, an empty destination, and a copy that is still behind after 3 minutes", async () => {
   const { store, history, commit } = await withBackup();
   const follower = memberOf(history, store);
   expect(await checkOf(follower, store, '0123456789abcdef').problems()).toEqual(['other-key']);

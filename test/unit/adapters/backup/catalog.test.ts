@@ -84,7 +84,7 @@ describe('choosing what to restore', () => {
     expect(() => at(9_999)).toThrow('does not hold');
   });
 
-  test('a cluster that kept running is preferred to a test restore of it', () => {
+  test('a cluster that kept running is preferred to a test restore of it, unless the target selects the test restore', () => {
     const generations = catalog('s10', 'l11-20', 'l21-30', '2:s5@15000', '2:l6-9@16000');
     const from = (target: Target): [number, number[]] => {
       const chain = findTarget(generations, target);
@@ -101,7 +101,7 @@ describe('choosing what to restore', () => {
     expect(from({ generation: 'g00000002' })).toEqual([2, []]);
   });
 
-  test('other generations are reported as alternatives if the operator may have meant them', () => {
+  test('an earlier generation is reported as an alternative if the next one began empty, but not if it continued the revisions', () => {
     const others = (generations: readonly Generation[], target: Target): string[] =>
       otherChoices(generations, target, findTarget(generations, target)).map(({ end }) => `${end.revision}`);
     const lostAndEmpty = catalog('s10', 'l11-30', '2:s1@50000', '2:l2-15@60000');
@@ -184,7 +184,7 @@ describe('merging and retention', () => {
     expect(gone(without, 2, 35_000)).toEqual(['l1-20']);
   });
 
-  test('while an earlier generation exists, one snapshot of the current one is kept until it is old enough to replace it', () => {
+  test('while an earlier generation exists, an old snapshot of the current one is kept beyond keepSnapshots, to replace it later', () => {
     const own: GenerationName = { number: 2, tag: '00000000', key: 'plain' };
     const gone = (nowMs: number, ...texts: readonly string[]): string[] =>
       expiredWhileRunning(catalog(...texts), own, { nowMs, keepMs: 10_000, keepSnapshots: 1 });

@@ -179,7 +179,7 @@ test('no timestamp after a clock jump is stored before the record of that jump',
   expect(rig.restore({}).index).toBe(rig.history.last);
 });
 
-test('a restore warns about a lasting clock jump, and refuses the times that it skipped', async () => {
+test('a restore warns about a lasting forward clock jump, and refuses a time that the clock jumped over', async () => {
   const [rig, machine] = [new ClockRig(SECOND_MS), { offsetMs: 0 }];
   rig.lead(machine);
   await rig.write(5 * SECOND_MS);
@@ -210,7 +210,7 @@ test('a generation with timestamps in the future does not hide the next generati
   }
 });
 
-test('a test restore that only idles does not become the newest state', async () => {
+test('a restore prefers the original cluster that wrote last to a test restore that only idled for longer', async () => {
   const rig = new ClockRig(COARSE_MS);
   const [original, history] = [rig.lead({ offsetMs: 0 }), rig.history];
   await rig.write(HOUR_MS);
@@ -236,7 +236,7 @@ test('a leader that stops after a leadership transfer backs up the rest of its o
   expect(findTarget(rig.generations, {}).end).toMatchObject({ index, term });
 });
 
-describe('a backup of an earlier release, whose clock was a year ahead once', () => {
+describe('a backup of an earlier release, whose timestamps stuck after the clock was a year ahead', () => {
   /** That release repeated its highest time, and wrote no clock records. */
   async function legacyBackup(): Promise<{ rig: ClockRig; before: Point[]; after: Point[] }> {
     const [rig, machine] = [new ClockRig(COARSE_MS), { offsetMs: 0 }];
@@ -274,7 +274,7 @@ describe('a backup of an earlier release, whose clock was a year ahead once', ()
   });
 });
 
-test('earlier releases ignore clock records, and can parse every other name', async () => {
+test('the object name pattern of earlier releases skips only the clock record, and still finds the newest state', async () => {
   const [rig, machine] = [new ClockRig(SECOND_MS), { offsetMs: 0 }];
   rig.lead(machine);
   await rig.write(2 * SECOND_MS);

@@ -134,7 +134,7 @@ describe('with real writers and correct clocks', () => {
     expect(rig.restore({}).index).toBe(rig.history.last);
   });
 
-  test('a deposed leader begins no generation after its successor has resumed the old one', async () => {
+  test('a deposed leader whose new generation failed to upload abandons it once its successor has resumed the old one', async () => {
     const rig = new ClockRig(SECOND_MS);
     await rig.stop(await elect(rig));
     rig.store.refused = 'g00000002';

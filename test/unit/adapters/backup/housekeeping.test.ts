@@ -68,7 +68,7 @@ test('writing to a full destination resumes once old objects have expired', asyn
   await member.writer.stop();
 });
 
-test('old objects still expire while snapshots fail, and the backup is not reported as recovered', async () => {
+test('old objects still expire while snapshots fail, and recovery is logged only once a snapshot succeeds', async () => {
   const [store, history, { lines, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
   await writeSnapshots(history, store);
   store.refused = '/snapshot-';
@@ -185,7 +185,7 @@ function damageNew(store: MemoryStore, matches: (name: string) => boolean): () =
   return () => void (store.create = create);
 }
 
-test('the last sound snapshot outlives its retention until a later one can be read back', async () => {
+test('while the store damages new snapshots, the last intact one is kept past its retention, until a new one is intact', async () => {
   const [store, history] = [MemoryStore.reliable(), new History('a')];
   const member = startLeader(history, store, { settings: { snapshotMs: 50, keepMs: 1, mergeMs: 20 } });
   const { totals } = member.writer;

@@ -94,19 +94,19 @@ test.each<[string, Generation[][], string | undefined]>([
   expect(await conflictWith(generations)).toBe(expected);
 });
 
-test("a restored member's own generation is no conflict once the WAL has been purged of its marks", async () => {
+test("if the WAL cannot confirm the backup's entries, a restored member conflicts with it only if its revision is lower", async () => {
   const disk = { firstIndex: 1, lastIndex: 20, revision: RAISED + 910, hasMark: () => Promise.resolve(undefined) };
   expect(await conflictWith([restored], {}, disk)).toBeUndefined();
   expect(await conflictWith([restored], {}, { ...disk, revision: RAISED + 909 })).toBe('continued 2');
 });
 
-test('a superseded generation is a conflict again once it grows', async () => {
+test('a backup generation that was marked as superseded conflicts with the data directory again once it grows', async () => {
   const name = restored[0]?.text ?? '';
   expect(await conflictWith([own, restored], { superseded: { [name]: 20 } })).toBeUndefined();
   expect(await conflictWith([own, restored], { superseded: { [name]: 19 } })).toBe('continued 2');
 });
 
-test('a restored member without a generation is behind its source only if it shares the destination', async () => {
+test('an automatically restored member conflicts with its source backup that has grown since, only if it also writes there', async () => {
   const source = generation(1, [4, 1, THEIRS], [2000, 1900, THEIRS]);
   const context = { superseded: { [source[0]?.text ?? '']: 1500 }, isAutomaticRestore: true };
   const disk = { firstIndex: 0, lastIndex: 5, revision: RAISED + 1400 };

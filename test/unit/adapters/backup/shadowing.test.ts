@@ -64,7 +64,7 @@ describe("findShadowing (an empty cluster's backup hides an earlier one with dat
     expect(shadowedNumber(ORIGINAL, newest)).toBe(1);
   });
 
-  test('accepts two generations that two leaders began concurrently', () => {
+  test('reports nothing for two generations that two leaders began concurrently', () => {
     const twins = catalog(later([9, 3, 3]), later([8, 2, 1], [14, 4, 4])).map((generation) => ({
       ...generation,
       name: { ...generation.name, number: 1 },
@@ -82,18 +82,18 @@ describe("findShadowing (an empty cluster's backup hides an earlier one with dat
     ['a key rotation', later([30, 3, 21])],
     ['a leader whose log does not reach the backup', later([900, 5, 700])],
     ['a forced survivor that lagged', later([22, 3, 11])],
-  ])('accepts %s', (_name, newest) => {
+  ])('reports nothing for a new generation after %s', (_name, newest) => {
     expect(shadowedNumber(ORIGINAL, newest)).toBeUndefined();
   });
 
-  test('accepts a key rotation after an exact restore, but not an empty start after one', () => {
+  test('after an exact restore, reports an empty start but not a key rotation', () => {
     const original: Written = { history: 'a', points: [[40, 9, 21]] };
     const restored = later([8, 2, 21], [100, 2, 30]);
     expect(shadowedNumber(original, restored, later([102, 3, 30]))).toBeUndefined();
     expect(shadowedNumber(original, restored, later([8, 2, 1]))).toBe(2);
   });
 
-  test('accepts an exact restore of a cluster with few writes', () => {
+  test('reports nothing for an exact restore of a cluster with few writes', () => {
     expect(
       shadowedNumber(
         {
@@ -108,7 +108,7 @@ describe("findShadowing (an empty cluster's backup hides an earlier one with dat
     ).toBeUndefined();
   });
 
-  test('accepts an empty start after an empty cluster, and a restore after an empty start', () => {
+  test('reports nothing for an empty start after an empty cluster, or for a restore after an empty start', () => {
     expect(shadowedNumber(later([8, 2, 1]), later([8, 2, 1]))).toBeUndefined();
     expect(shadowedNumber(ORIGINAL, later([8, 2, 1]), later([8, 2, BUMP + 21]))).toBeUndefined();
   });
@@ -144,7 +144,7 @@ describe('compareWithBackup', () => {
     expect(await compare(catalog(ORIGINAL, later([8, 2, 11], [9, 2, 12])), ['a', 0, 28, 21])).toBe('backup 2');
   });
 
-  test('does not prefer a restored directory merely for its bumped revision', async () => {
+  test('a restored directory with a bumped revision counts as newer only if it supersedes the backup up to its end', async () => {
     const generations = catalog(ORIGINAL);
     const { text } = generations[0] as Generation;
     expect(await compare(generations, ['b', 0, 9, BUMP])).toBe('unknown 1');

@@ -121,7 +121,7 @@ test('a re-elected leader continues the generation that another leader began mea
   for (const { writer } of [first, second]) await writer.stop();
 });
 
-test('the newest generation holds the newest state, even after a generation whose clock was ahead', async () => {
+test("a restore chooses the later cluster's generation, even if the earlier cluster's clock was an hour ahead", async () => {
   const store = new MemoryStore(new SeededRandom(1));
   store.heal();
   const ahead = new NodeClock();

@@ -26,7 +26,7 @@ test.each([
   expect(fileWarnings(file)).toContain(warning);
 });
 
-test('v2 discovery in a variable is an error only if the member depends on it', () => {
+test('ETCD_DISCOVERY is an error for a member without data, and only a warning for one with data', () => {
   const env = { ETCD_DISCOVERY: 'http://a' };
   expect(failure('', env).line).toContain('--discovery is no longer there');
   const withData = parseCommandLine([], env, String, () => true);
@@ -122,13 +122,16 @@ test.each([
   ['http://user:secret@127.0.0.1:1', 'http://127.0.0.1:1'],
   ['http://[::1]:1?secret#a, http://127.0.0.1:2#', 'http://[::1]:1,http://127.0.0.1:2'],
   ['http://127.0.0.1:', 'http://127.0.0.1:0'],
-])('only the scheme, host and port of the listen URL %s count', (given, meant) => {
-  expect(config([`--listen-peer-urls=${given}`])).toEqual(config(`--listen-peer-urls=${meant}`));
-  const logged = JSON.stringify(warnings([`--listen-peer-urls=${given}`]));
-  expect(logged).toContain('only the scheme, host and port');
-  expect(logged).not.toContain('secret');
-  expect(failure([`--advertise-client-urls=${given}`]).line).toContain('invalid value');
-});
+])(
+  'the listen URL %s is reduced to scheme, host and port with a warning, but is invalid as an advertised URL',
+  (given, meant) => {
+    expect(config([`--listen-peer-urls=${given}`])).toEqual(config(`--listen-peer-urls=${meant}`));
+    const logged = JSON.stringify(warnings([`--listen-peer-urls=${given}`]));
+    expect(logged).toContain('only the scheme, host and port');
+    expect(logged).not.toContain('secret');
+    expect(failure([`--advertise-client-urls=${given}`]).line).toContain('invalid value');
+  },
+);
 
 test('an empty listen flag turns the listener off, with a warning', () => {
   expect(config('--listen-peer-urls=').listenPeerUrls).toEqual([]);

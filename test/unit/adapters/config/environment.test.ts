@@ -78,7 +78,7 @@ describe('unrecognized environment variables', () => {
     expect(() => config('', { ETCD_DISCOVERY: 'http://example.com/x' })).toThrow('--discovery');
   });
 
-  test('include variables with an empty value', () => {
+  test('include a known variable with an empty value, which keeps the default and causes a warning', () => {
     expect(config('', { ETCD_PRE_VOTE: '' }).preVote).toBe(true);
     expect(warnings('', { ETCD_PRE_VOTE: '' })).toHaveLength(1);
   });
@@ -93,5 +93,6 @@ describe('unrecognized environment variables', () => {
   test('without the ETCD_ prefix cause no warning', () =>
     expect(warnings('', { ETCDCTL_API: '3', PATH: '/bin', etcd_name: 'x' })).toEqual([]));
 
-  test('do not include those of ignored flags', () => expect(warnings('', { ETCD_FORCE: 'x' })).toEqual([]));
+  test('do not include the variable of a legacy flag: ETCD_FORCE causes no warning', () =>
+    expect(warnings('', { ETCD_FORCE: 'x' })).toEqual([]));
 });

@@ -97,7 +97,7 @@ describe('values', () => {
     expect(config('--quota-backend-bytes=-9223372036854775808').quotaBytes).toBe(Infinity);
   });
 
-  test('legacy flags accept any value and have no effect', () => {
+  test('legacy flags are accepted without a warning, and take a value only after =', () => {
     const flags = '--v --vv=9 --force --config=x --snapshot --cluster-active-size=abc --test-me';
     expect(failure(flags).line).toBe('unknown flag --test-me');
     expect(parse(flags.replace(' --test-me', ''))).toMatchObject({ kind: 'run', warnings: [] });

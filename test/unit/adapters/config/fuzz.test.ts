@@ -54,7 +54,7 @@ function outcome(label: string, argv: string[], env: Record<string, string>, fil
   }
 }
 
-test('random flags and variables yield a configuration or a one-line error, never an exception', () => {
+test('random flags and variables yield a configuration or an error message, never an exception', () => {
   const seen = new Map<string, number>();
   for (let seed = 0; seed < 2000; seed++) {
     const random = new SeededRandom(seed);
@@ -77,7 +77,7 @@ test('random flags and variables yield a configuration or a one-line error, neve
   expect(seen.get('run')).toBeGreaterThan(20);
 });
 
-test('random configuration files yield a configuration or a one-line error, never an exception', () => {
+test('random configuration files yield a configuration or an error message, never an exception', () => {
   const seen = new Map<string, number>();
   for (let seed = 0; seed < 600; seed++) {
     const random = new SeededRandom(seed);

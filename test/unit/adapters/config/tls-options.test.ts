@@ -137,7 +137,7 @@ describe('TLS settings', () => {
   });
 });
 
-test('that have no effect cause a warning', () => {
+test('TLS flags that have no effect cause a warning', () => {
   const messages = (flags: string): string[] => warnings(flags).map(({ message }) => message);
   expect(messages(`${CLIENT} ${PAIR} --trusted-ca-file=ca`)).toEqual([]);
   expect(messages(`${PAIR} --client-cert-auth`)).toEqual([

@@ -85,7 +85,7 @@ describe('--name and --initial-cluster', () => {
     });
   });
 
-  test('that also holds if the default is passed explicitly, as in etcd', () => {
+  test('an explicit --initial-cluster with the default value also follows --name, as in etcd', () => {
     expect(config('--name=n1 --initial-cluster=default=http://localhost:2380').initialCluster[0]?.name).toBe('n1');
   });
 
@@ -174,7 +174,7 @@ describe('discovery', () => {
     ],
   ])('%s fails', (flags, line) => expect(failure(flags).line).toContain(line));
 
-  test('a host name in --initial-cluster may differ from the advertised IP address until bootstrap resolves it', () => {
+  test('flag parsing accepts a host name in --initial-cluster for an advertised IP address', () => {
     const flags = '--initial-advertise-peer-urls=http://10.0.0.1:2380 --initial-cluster=default=http://a.example:2380';
     expect(config(flags).initialCluster).toEqual([{ name: 'default', peerURLs: ['http://a.example:2380'] }]);
   });
@@ -195,7 +195,7 @@ describe('unsupported flags', () => {
     expect(failure(flags)).toMatchObject({ line: expect.stringContaining(line), exitCode: 1 }),
   );
 
-  test('cause no warning at their default values', () => {
+  test('TLS, CORS and token flags cause no warning at their default values', () => {
     const flags =
       '--cert-file= --client-cert-auth=false --tls-min-version=TLS1.2 --cors=* --host-whitelist= --auth-token=simple';
     expect(warnings(flags)).toEqual([]);

@@ -90,7 +90,7 @@ describe('initial members', () => {
     expect(registry.value(`${MEMBERS}/abc`)).toBe('n1=http://a:1,n1=http://b:1');
   });
 
-  test('may register again', async () => {
+  test('get the member list when they register again in a cluster that is already full', async () => {
     const { join, registry } = rig('2');
     registry.put(`${MEMBERS}/5`, 'n1=http://a:1');
     registry.put(`${MEMBERS}/6`, 'n2=http://b:1');

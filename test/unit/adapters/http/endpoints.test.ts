@@ -234,7 +234,7 @@ describe('the client and metrics ports', () => {
     expect(preflight.headers['Access-Control-Allow-Methods']).toBe('POST, GET, OPTIONS, PUT, DELETE');
   });
 
-  it('refuse unknown hosts on plaintext connections only', async () => {
+  it('a Host outside the whitelist gets 421 on the client port, unless the connection uses TLS', async () => {
     const access = { hostWhitelist: ['good'] };
     const status = async (host: string, isTls = false): Promise<number> =>
       (await send('/health', { access, headers: { host }, isTls })).status;

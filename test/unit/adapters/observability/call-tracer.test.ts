@@ -123,7 +123,7 @@ describe('trace sampling', () => {
   });
 });
 
-test('spans for a stuck collector are dropped above a limit, without blocking calls or shutdown', async () => {
+test('a stuck collector does not block shutdown, and a burst of 20,000 spans is cut to the queue limit', async () => {
   const collecting = await collector();
   collecting.isStuck = true;
   const tracer = tracerFor(collecting);

@@ -84,7 +84,7 @@ describe('createLogger', () => {
     }
     const flood = "for (let i = 0; i < 5000; i++) logger.info('line ' + i, { padding: 'x'.repeat(200) });";
 
-    it('writes every line in order, even right before a SIGKILL', () => {
+    it('writes every line in order, even right before a SIGKILL or process.exit()', () => {
       const numbers = (stderr: string): number[] =>
         [...stderr.matchAll(/"line (\d+)"/g)].map((match) => Number(match[1]));
       const few = "for (let i = 0; i < 100; i++) logger.info('line ' + i);";

@@ -150,7 +150,7 @@ describe('etcd metrics', () => {
     expect(bounds('etcd_disk_backend_snapshot_duration_seconds').slice(-3).join(' ')).toBe('327.68 655.36 +Inf');
   });
 
-  it('initialise every gRPC method and code to 0, and add a histogram only in extensive mode', () => {
+  it('initialise every status code of a gRPC method to 0, and have no latency histogram outside extensive mode', () => {
     const r = new MetricRegistry();
     const method = new GrpcMetrics(r, false).method('unary', 'etcdserverpb.KV', 'Range');
     const shown = samples(r.expose());
@@ -175,7 +175,7 @@ describe('etcd metrics', () => {
     expect(shown.get('etcd_server_client_requests_total{client_api_version="other",type="unary"}')).toBe('36');
   });
 
-  it('add negligible CPU time per request', () => {
+  it('take less than 0.5 µs per gRPC request to record', () => {
     const r = new MetricRegistry();
     const grpc = new GrpcMetrics(r, true);
     const methods = Array.from({ length: 45 }, (_, i) => grpc.method('unary', 's', `M${i}`));

@@ -12,7 +12,7 @@ function burst(count: number) {
   return { clock, window, running, results };
 }
 
-test('the window grows in small steps while calls wait, up to its limit', async () => {
+test('the number of concurrent peer calls starts at 8 and grows over time while calls wait, up to its limit', async () => {
   const { clock, running } = burst(2000);
   await settle();
   expect(running).toHaveLength(8);
@@ -25,7 +25,7 @@ test('the window grows in small steps while calls wait, up to its limit', async 
   expect(clock.hasTimers).toBe(false);
 });
 
-test('the window grows slowly while the event loop is late', async () => {
+test('the number of concurrent peer calls grows by only one if the timer fires late', async () => {
   const { clock, running } = burst(100);
   clock.nowMs += 50;
   clock.advance(0);
@@ -44,7 +44,7 @@ test('a call that has waited too long is rejected and never sent', async () => {
   expect(window.isIdle).toBe(true);
 });
 
-test('an idle window leaves no timer', async () => {
+test('no timer is left once all queued peer calls have finished', async () => {
   const { clock, running, results } = burst(9);
   await settle();
   for (const end of running.splice(0)) end();

@@ -300,7 +300,7 @@ describe('without streams', () => {
     expect(a.handler.unreachable.length).toBe(20);
   });
 
-  test('unknown senders are remembered only if they are of the same cluster, and only up to a limit', async () => {
+  test('a sender from another cluster is refused, and its URL is not remembered for responses', async () => {
     const port = await freePort();
     const stranger = await TestNode.start({ id: 0xdn, clusterId: 0xbadn, port });
     const b = await TestNode.start({ id: 0xbn });
@@ -358,7 +358,7 @@ describe('rejected peers', () => {
     expect(a.handler.removedCalls + b.handler.removedCalls).toBe(0);
   });
 
-  test('a message for another member on a stream is dropped', async () => {
+  test('a stream message that is addressed to another member is dropped and counted, and the next one is delivered', async () => {
     const out = new FrameBuffer(0);
     const encoder = new MessageEncoder();
     for (const to of [0xcn, 0xan]) encoder.encode(heartbeat(0xbn, to, Number(to)), out);

@@ -58,7 +58,7 @@ test('more concurrent renewals than a batch holds need two connections', async (
   expect(link.accepted).toBe(2);
 });
 
-test('a batch of TimeToLive requests carries both TTLs', async () => {
+test('two concurrent TimeToLive requests share one connection, and each gets its remaining and granted TTL', async () => {
   const { link, calls, url } = await connect();
   const responses = await Promise.all([5n, 7n].map((ID) => calls.leaseTimeToLive([url], { ID, keys: false })));
   expect(responses).toMatchObject([

@@ -50,7 +50,7 @@ describe('an exception in a peer route', () => {
     expect(unhandled).toEqual([]);
   });
 
-  test('ends the process if it is a failed assertion', async () => {
+  test('yields status 500 and an unhandled rejection, which ends the process, if it is a failed assertion', async () => {
     const broken = new AssertionError('a committed entry conflicts with the leader');
     expect(await responseTo(broken)).toContain('500');
     expect(unhandled).toEqual([broken]);

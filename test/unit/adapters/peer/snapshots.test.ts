@@ -199,7 +199,7 @@ describe('a snapshot transfer', () => {
     expect(third.outcomes).toEqual([true]);
   });
 
-  test('to an unknown, dead or removed peer fails', async () => {
+  test('to an unknown or stopped peer is reported as failed', async () => {
     const [a, b] = await startPair();
     const unknown = database(10);
     a.transport.sendSnapshot(snapshotMessage(a.id, 0xdeadn), unknown);

@@ -98,7 +98,7 @@ describe('peer request headers', () => {
     ],
     ['rejects a malformed minimum cluster version', { 'x-min-cluster-version': 'x' }, 'incompatible version'],
     ['rejects another cluster ID', { 'x-etcd-cluster-id': 'd' }, 'cluster ID mismatch'],
-    ['padding', { 'x-etcd-cluster-id': '0c' }, 'cluster ID mismatch'],
+    ['rejects the same cluster ID with a leading zero', { 'x-etcd-cluster-id': '0c' }, 'cluster ID mismatch'],
   ])('the compatibility check %s', ([, more, expected]) => expect(refusal(self, from(more))).toBe(expected));
 
   test('IDs are parsed as 64-bit hexadecimal numbers', () => {

@@ -51,7 +51,7 @@ describe('bcrypt', () => {
 });
 
 describe('a burst of logins', () => {
-  test('with one password costs one bcrypt computation, whether it is right or wrong', async () => {
+  test('of 1,000 with the same user and password fits a queue of two, whether the password is right or wrong', async () => {
     const bcrypt = hasher({ waitingBytesMax: 2 * WAITER_BYTES });
     const hash = bcryptNow('secret', COST);
     for (const password of ['secret', 'wrong']) {
@@ -73,7 +73,7 @@ describe('a burst of logins', () => {
     expect(new Set(await Promise.all(guesses))).toEqual(new Set([false]));
   });
 
-  test('is refused above the limit on its memory', async () => {
+  test('of different users gets "too many requests" once the queue reaches its memory limit', async () => {
     const bcrypt = hasher({ waitingBytesMax: 8 * WAITER_BYTES });
     const hash = bcryptNow('secret', COST);
     const results = await Promise.allSettled(Array.from({ length: 50 }, (_, i) => bcrypt.matches(`u${i}`, 'x', hash)));
@@ -81,7 +81,7 @@ describe('a burst of logins', () => {
     expect(results.at(-1)).toMatchObject({ reason: { message: 'etcdserver: too many requests' } });
   });
 
-  test('skips the waiting logins of clients that have left, although another client waits with the same password', async () => {
+  test('rejects the queued logins of clients that have left, but serves another client that waits with the same password', async () => {
     const bcrypt = hasher();
     const hash = bcryptNow('secret', COST);
     const leaving = { cancelled: false };
@@ -118,7 +118,7 @@ describe('a burst of logins', () => {
   });
 });
 
-test('the dummy check for an unknown user never yields a match', async () => {
+test('the dummy password check for an unknown user resolves without a result', async () => {
   await expect(hasher().pretend('u', '')).resolves.toBeUndefined();
 });
 

@@ -34,7 +34,7 @@ test("carries an error's name, fields and cause", async () => {
   });
 });
 
-test('a full disk stays recognisable, even in a cycle of causes', () => {
+test('a disk-full error is still recognised after encoding for another thread, even in a cycle of causes', () => {
   const error = new Error('cannot commit');
   error.cause = new NoSpaceError('full', { cause: error });
   expect(isDiskFull(decodeError(encodeError(error)))).toBe(true);

@@ -119,7 +119,7 @@ describe('the size check of a txn before decoding', () => {
     expect(Math.min(outcomes.refused, outcomes.malformed)).toBeGreaterThan(5);
   });
 
-  it('reports malformed input as malformed', () => {
+  it('throws a wire error, not "too many operations", for an invalid varint', () => {
     const bytes = Buffer.alloc(1000, 0xff);
     expect(() => checkTxnSize(bytes, OPS_MAX)).toThrow(/truncated|varint/);
   });

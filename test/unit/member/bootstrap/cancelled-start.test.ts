@@ -184,7 +184,7 @@ test.each<[string, StartCase, Partial<StateDeps>]>([
   expect([start.held.size, start.dataFiles()]).toEqual([0, before]);
 });
 
-test('an abort of --force-new-cluster does not count as proof that the other members are down', async () => {
+test('an abort while --force-new-cluster probes silent peers leaves nothing open, and records no forced cluster', async () => {
   const start = await ObservedStart.from(stateNamed('forced with a stored snapshot'));
   const other = { id: 2n, name: 'b', peerURLs: ['http://b:2380'], clientURLs: [], isLearner: false };
   const members = vi.spyOn(Cluster.prototype, 'members').mockReturnValue([other]);
@@ -193,7 +193,7 @@ test('an abort of --force-new-cluster does not count as proof that the other mem
   expect([start.held.size, authoritative, forced]).toEqual([0, undefined, undefined]);
 });
 
-test('an aborted download does not count as a failure of the backup', async () => {
+test('a start that is aborted while it downloads the backup logs no warning, and leaves the data files unchanged', async () => {
   const { parts } = stateNamed('no database and no source');
   const start = await ObservedStart.from({ parts, steps: '' });
   const before = start.dataFiles();

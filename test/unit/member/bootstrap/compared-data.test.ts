@@ -31,7 +31,7 @@ test('joinedByLog returns false instead of throwing if the first WAL segment is 
   expect(joinedByLog(location, 1n)).toBe(false);
 });
 
-test('joinedByLog returns true instead of throwing if the first WAL segment is damaged, which forces a data comparison', async () => {
+test('joinedByLog returns true instead of throwing if the first WAL segment is damaged', async () => {
   const { files } = await bootstrappedBy(7n);
   const path = `${WAL_DIR}/${files.list(WAL_DIR).find((name) => name.endsWith('.wal'))}`;
   const bytes = readFileBytes(files, path);

@@ -13,7 +13,7 @@ import { DATABASE_DIR, DataDirectory } from './data-directory.ts';
 const [OLD, NEW] = [1, 2];
 
 test.each(['kill', 'crash'] as const)(
-  'a replaced database is kept on a file system without hard links, even after a %s',
+  'replacing a database without hard links keeps the old file after a %s at any step',
   async (crash) => {
     const outcomes = new Set<string>();
     for (let step = 1, isComplete = false; !isComplete; step++) {

@@ -165,7 +165,7 @@ describe('joining a cluster', () => {
     }
   });
 
-  test('starts without a vote if any peer reports that this member has run before, also after a restart', async () => {
+  test('starts as rejoining, and is certain of data loss only if a peer reports that it has run before, also after a restart', async () => {
     const knows = (clientURLs: string[]) => () =>
       Promise.resolve({ clusterId: 77n, members: [member(5n, '', clientURLs), ...others] });
     for (const [responses, expected] of [
@@ -235,7 +235,7 @@ describe('joining a cluster', () => {
     await closeState(state);
   });
 
-  test('starts without a vote if it was an initial member of that cluster', async () => {
+  test('starts as rejoining, certain of data loss, if its ID is that of an initial member', async () => {
     const bootstrapped = await new DataDirectory().open(THREE, unreachable());
     await closeState(bootstrapped);
     const members = [{ ...member(bootstrapped.memberId, 'a'), peerURLs: ['http://a:2380'] }, ...others];
@@ -275,7 +275,7 @@ describe('joining a cluster', () => {
     expect(await failure(new DataDirectory().open(JOINING, network))).toBe('opened');
   });
 
-  test('does not wait for the cluster to agree on a version, which may need this member', async () => {
+  test('succeeds if the cluster has not decided its version yet', async () => {
     const network = respondingWith(() => Promise.resolve(known), { cluster: '' });
     expect(await failure(new DataDirectory().open(JOINING, network))).toBe('opened');
   });

@@ -141,7 +141,7 @@ describe('for every combination of facts', () => {
   const stepsWith = (facts: Facts): RepairStep[] =>
     [...new Set(all.map((parts) => planRepair(merged([...parts, facts]))))].sort();
 
-  test('no file is changed after a recent read failure or a failure of the whole storage', () => {
+  test('after a recent read failure or a failure of the whole storage, the plan only retries or refuses', () => {
     expect(stepsWith({ readFailure: 'recent' })).toEqual(['retry-read']);
     expect(stepsWith({ readFailure: 'storage' })).toEqual(['refuse-unreadable', 'retry-read']);
   });

@@ -149,7 +149,7 @@ function combinations<T extends object>(choices: { readonly [Key in keyof T]: re
   ) as T[];
 }
 
-test('no combination of directory state and flags replaces data, skips a repair, or forces a new cluster twice', () => {
+test('in no combination of directory state and flags does the start plan replace data, skip a repair, or force a cluster twice', () => {
   const both = [false, true];
   const repairs = { detections: 1, recentMs: [], repairs: {}, pending: { file: 'wal', fault: '' } } as const;
   const states = combinations<StartState>({

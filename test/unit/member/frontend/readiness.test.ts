@@ -16,12 +16,15 @@ test.each([
   ['in doubt', statusWith('isInDoubt'), 'read'],
   ['damaged', statusWith('isDamaged'), 'the member is restarting to repair damaged data'],
   ['a stalled sole voter', statusWith('isStalled', 'isSoleVoter'), diskStalled().message],
-])('the readiness check of a member that is %s follows its status', async (_name, status, outcome) => {
-  const check = healthOf(() => status, Promise.resolve('read')).linearizableRead();
-  expect(await check.catch((error: unknown) => (error as Error).message)).toBe(outcome);
-});
+])(
+  'the readiness read fails on damage or a disk stall, but not on mere doubt: a member that is %s',
+  async (_name, status, outcome) => {
+    const check = healthOf(() => status, Promise.resolve('read')).linearizableRead();
+    expect(await check.catch((error: unknown) => (error as Error).message)).toBe(outcome);
+  },
+);
 
-test('a stall fails a readiness check whose read is still waiting', async () => {
+test('a disk stall fails a readiness check whose read is still waiting', async () => {
   let status = statusWith();
   const listeners = new Set<() => void>();
   const check = healthOf(() => status, new Promise(() => {}), listeners).linearizableRead();

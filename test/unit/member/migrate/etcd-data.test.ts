@@ -380,10 +380,13 @@ describe('a failed migration leaves the directory unchanged and reports a one-li
     ['of an unknown term', 0, [1n, 2n], 'is committed only up to index 7'],
     ['of the same term', 1, [1n, 2n], 'taken over'],
     ['of an unknown term, without peers', 0, [1n], 'taken over'],
-  ])('a database that has applied an entry %s beyond the commit index', async (_, term, members, outcome) => {
-    const database = databaseOf({ index: 8, term, confState: confStateOf(...members), members });
-    expect(await refusal(await prepared(1, database))).toContain(outcome);
-  });
+  ])(
+    'a database ahead of the commit index is refused unless the term matches or there are no peers: an entry %s',
+    async (_, term, members, outcome) => {
+      const database = databaseOf({ index: 8, term, confState: confStateOf(...members), members });
+      expect(await refusal(await prepared(1, database))).toContain(outcome);
+    },
+  );
 
   test('a directory of etcd 3.4 without its .snap file', async () => {
     const directory = await restoredByOldEtcdctl();

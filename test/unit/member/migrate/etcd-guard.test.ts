@@ -78,7 +78,7 @@ describe('the guard file is durable before the WAL changes, after a power loss a
   });
 });
 
-test("a non-empty etcd database beside quorate's database is set aside, and quorate's database is used", async () => {
+test("a non-empty etcd database beside quorate's is set aside and quorate's is used, after a power loss at any step", async () => {
   const theirs = etcdDatabase(['key', 'meta'], 'row');
   for (let step = 1, wasLost = true; wasLost; step++) {
     const directory = await ofFirstRelease(theirs, step);
@@ -98,7 +98,7 @@ test("a non-empty etcd database beside quorate's database is set aside, and quor
   }
 });
 
-test('the guard file is not migrated as an etcd database: the member rebuilds its state from its log', async () => {
+test("if quorate's database is missing, the guard file is not migrated as an etcd database, and the member reopens its log", async () => {
   const directory = new DataDirectory();
   const first = await directory.open();
   await closeState(first);

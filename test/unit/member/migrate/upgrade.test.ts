@@ -125,7 +125,7 @@ describe.each([false, true])('with a stored snapshot: %s', (hasSnapshot) => {
   });
 });
 
-test('a new directory has a durable format guard before its database exists', async () => {
+test('after a power loss during the first start, the database never exists without the guard against earlier releases', async () => {
   let databases = 0;
   for (let step = 1; databases < 5; step++) {
     const directory = new DataDirectory(step);
@@ -179,7 +179,7 @@ describe('a refused upgrade leaves the directory unchanged', () => {
   });
 });
 
-test('a start that is refused after the upgrade keeps the new database', async () => {
+test('a start that fails on a mismatched WAL after the format upgrade keeps the upgrade, and succeeds with the right WAL', async () => {
   const directory = await prepared();
   const { files } = directory;
   const path = `${WAL_DIR}/${files.list(WAL_DIR)[0]}`;

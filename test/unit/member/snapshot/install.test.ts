@@ -232,7 +232,7 @@ describe('a snapshot for a running member', () => {
   });
 });
 
-test('leaves either the old state or the snapshot after a power loss at any step', async () => {
+test('a power loss at any step of a snapshot install leaves the old state or the snapshot, and loses nothing acknowledged', async () => {
   const outcomes = { before: 0, after: 0 };
   let wasLost = true;
   for (let step = 1; wasLost; step++) {

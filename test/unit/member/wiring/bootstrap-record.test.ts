@@ -73,39 +73,39 @@ async function bootstrapped(ordinal: number, members: number) {
   await record.add(log);
 }
 
-test('each initial member bootstraps once, and joins afterwards', async () => {
+test('an initial member without data gets the cluster state "new" until the ConfigMap records it, and "existing" afterwards', async () => {
   for (const ordinal of [0, 1, 2]) {
     await bootstrapped(ordinal, 3);
     expect(await member(ordinal, 3).record.initialClusterState()).toBe('existing');
   }
 });
 
-test('an emptied sole member refuses to start', async () => {
+test('a sole member without data refuses to start if the ConfigMap records that it has run', async () => {
   await bootstrapped(0, 1);
   await expect(member(0, 1).record.initialClusterState()).rejects.toThrow(
     /has no data, but ConfigMap record .* kubectl patch -n shop configmap record/,
   );
 });
 
-test('the pods that a changed member count adds cannot form a second cluster', async () => {
+test('a pod added by raising the member count from 1 to 3 gets the cluster state "existing" from the ConfigMap', async () => {
   await bootstrapped(0, 1);
   expect(await member(1, 3).record.initialClusterState()).toBe('existing');
 });
 
-test('an API server error is not treated as an empty record', async () => {
+test('a refused read of the ConfigMap is retried, and is not treated as an empty record', async () => {
   await bootstrapped(0, 3);
   refusals = 2;
   expect(await member(0, 3).record.initialClusterState()).toBe('existing');
 });
 
-test('a member that bootstraps waits until it is recorded', async () => {
+test('a member that bootstraps retries refused writes until the ConfigMap records it', async () => {
   const { record, log } = member(0, 3);
   refusals = 2;
   await record.add(log);
   expect(data).toEqual({ 'pod-0': log.clusterId.toString(16) });
 });
 
-test('a member with data starts without the API server, and is recorded later', async () => {
+test('a member with data starts while the API server refuses requests, and is recorded in the ConfigMap later', async () => {
   const { record, log } = member(0, 1);
   refusals = Infinity;
   await record.add({ ...log, hardState: { ...log.hardState, term: 2 } });
@@ -114,7 +114,7 @@ test('a member with data starts without the API server, and is recorded later', 
   await expect.poll(() => data, { timeout: 15_000 }).toHaveProperty('pod-0');
 });
 
-test('a running member restores a deleted record, including the peers that have already run', async () => {
+test('a running member refills an emptied ConfigMap with itself and the peers that have already run', async () => {
   const { record, log } = member(0, 3, [], 10);
   const members = log.members.map((each) => ({ ...each, clientURLs: each.name === 'pod-1' ? ['url'] : [] }));
   await record.add({ ...log, cluster: { members: () => members } });
@@ -122,7 +122,7 @@ test('a running member restores a deleted record, including the peers that have 
   await expect.poll(() => Object.keys(data ?? {}), { timeout: 15_000 }).toEqual(['pod-0', 'pod-1']);
 });
 
-test('outside a pod, the error names the cause', () => {
+test('using the ConfigMap outside a pod fails with an error that names KUBERNETES_SERVICE_HOST', () => {
   expect(() => new ConfigMap('record', {})).toThrow('KUBERNETES_SERVICE_HOST is not set');
 });
 

@@ -41,7 +41,7 @@ function rejoined(
   };
 }
 
-it('learns of the other voter only once every known peer has responded', async () => {
+it('a rejoining member learns of the only other voter only once every known peer has returned its member list', async () => {
   const lists = new Map([[X, listAt(20, SELF, LEARNER, X)]]);
   const roleAfter = rejoined(lists);
   expect(await roleAfter(X)).toBeUndefined();
@@ -49,7 +49,7 @@ it('learns of the other voter only once every known peer has responded', async (
   expect(await roleAfter(X)).toEqual({ isLearner: false, otherOfTwo: X });
 });
 
-it('does not treat a removed member as the other voter after it has seen a newer member list', async () => {
+it('a rejoining member does not treat a removed member as the only other voter after it has seen a newer member list', async () => {
   const roleAfter = rejoined(
     new Map([
       [LEARNER, listAt(5, SELF, LEARNER)],
@@ -61,17 +61,17 @@ it('does not treat a removed member as the other voter after it has seen a newer
   expect(await roleAfter(REMOVED)).toEqual({ isLearner: false, otherOfTwo: undefined });
 });
 
-it('learns of its promotion from a vote request', async () => {
+it('a rejoining learner learns of its promotion from the member list of a peer that requests its vote', async () => {
   const roleAfter = rejoined(new Map([[X, listAt(20, SELF, X)]]), { contacts: [SELF, X], isLearner: true });
   expect(await roleAfter(X)).toEqual({ isLearner: false, otherOfTwo: X });
 });
 
-it("does not decide its role from the member list of the vote request's sender alone", async () => {
+it("a rejoining member without known peers does not decide its role from the candidate's member list alone", async () => {
   const roleAfter = rejoined(new Map([[REMOVED, listAt(10, SELF, REMOVED)]]), { contacts: [] });
   expect(await roleAfter(REMOVED)).toBeUndefined();
 });
 
-it('makes each new other voter wait two terms for the vote', () => {
+it('a rejoining member of two withholds its vote for two terms, and counts anew when the other voter changes', () => {
   const rejoining = new RejoiningRules({ isLearner: false, otherOfTwo: REMOVED });
   const isTooEarly = (from: bigint, term: number): boolean =>
     rejoining.isTooEarly({ ...newMessage(MessageType.MsgVote, SELF), from, term });

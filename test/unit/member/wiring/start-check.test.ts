@@ -60,7 +60,7 @@ test.for<[string, string, (member: Prepared) => void]>([
   ['backup-key-changed', 'a new key', (m) => writeFileSync(m.backupKey, 'n'.repeat(32))],
   ['data-dir', 'a deleted WAL', (m) => rmSync(m.wal)],
   ['data-dir', 'a deleted database', (m) => rmSync(m.database)],
-])('reports %s for %s', async ([problem, , change]) => {
+])('the check whether a running member could start again reports %s for %s', async ([problem, , change]) => {
   const member = await prepare();
   expect(await member.problems()).toEqual([]);
   change(member);

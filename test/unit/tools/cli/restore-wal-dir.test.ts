@@ -36,27 +36,30 @@ function restore(...flags: readonly string[]): Promise<CommandResult> {
   return runQuorate('snapshot', 'restore', join(dir, 'db'), '--skip-hash-check', ...directories, ...flags);
 }
 
-test('accepts an empty volume that contains lost+found', async () => {
+test('snapshot restore accepts a --wal-dir that contains only lost+found', async () => {
   mkdirSync(join(walDir, 'lost+found'), { recursive: true });
   expect(await restore()).toMatchObject({ exitCode: 0, error: '' });
   expect(readdirSync(walDir).sort()).toEqual([LOG, 'lost+found']);
   expect(readdirSync(dataDir)).toEqual(['member']);
 });
 
-test.each([LOG, 'notes.txt'])('refuses a directory that holds %s, and leaves it unchanged', async (name) => {
-  mkdirSync(walDir);
-  writeFileSync(join(walDir, name), 'x');
-  expect(await restore()).toMatchObject({ exitCode: 1, error: `Error: wal-dir "${walDir}" exists` });
-  expect(readdirSync(walDir)).toEqual([name]);
-  expect(existsSync(dataDir)).toBe(false);
-});
+test.each([LOG, 'notes.txt'])(
+  'snapshot restore refuses a --wal-dir that holds %s, and leaves it unchanged',
+  async (name) => {
+    mkdirSync(walDir);
+    writeFileSync(join(walDir, name), 'x');
+    expect(await restore()).toMatchObject({ exitCode: 1, error: `Error: wal-dir "${walDir}" exists` });
+    expect(readdirSync(walDir)).toEqual([name]);
+    expect(existsSync(dataDir)).toBe(false);
+  },
+);
 
-test('refuses a path that is a file', async () => {
+test('snapshot restore refuses a --wal-dir that is a file', async () => {
   writeFileSync(walDir, '');
   expect(await restore()).toMatchObject({ exitCode: 1, error: `Error: wal-dir "${walDir}" exists` });
 });
 
-test('can be repeated after a kill, if the directory holds only its own partial WAL', async () => {
+test('an interrupted snapshot restore can be repeated if --wal-dir holds only its own partial WAL', async () => {
   const work = join(dataDir, 'restore.tmp');
   for (const made of [walDir, join(work, 'member')]) mkdirSync(made, { recursive: true });
   // The state after the WAL was renamed, and before the database is.

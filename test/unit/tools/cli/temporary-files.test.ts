@@ -3,13 +3,13 @@ import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { exitOnSignal, partFileOf, withTemporaryDirectory, workPathOf } from '#tools/cli/temporary-files.ts';
 
-test('many restores in one process share one listener per signal', () => {
+test('repeated exitOnSignal() calls add at most one SIGINT listener', () => {
   const before = process.listenerCount('SIGINT');
   for (let i = 0; i < 20; i++) exitOnSignal();
   expect(process.listenerCount('SIGINT')).toBeLessThanOrEqual(before + 1);
 });
 
-test("snapshot save does not touch an operator's directories FILE.part and FILE.work", () =>
+test('the temporary paths of snapshot save refuse a directory named FILE.part, and leave it and FILE.work untouched', () =>
   withTemporaryDirectory('test', async (dir) => {
     const file = join(dir, 'saved.db');
     for (const own of [`${file}.part`, `${file}.work`]) {

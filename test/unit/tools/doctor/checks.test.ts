@@ -231,7 +231,7 @@ test('followers are not reported for missing a snapshot that the leader complete
   expect(examine({ a: leader, all: follower }).problems).toEqual([]);
 });
 
-test('the advice for a generation that began empty also covers an intended start', () => {
+test('the advice for a backup generation that began empty covers both data loss and an intentionally empty start', () => {
   const { report } = examine({ a: { series: problem('backup', 'shadowing') } });
   expect(reportText(report)).toMatch(/restore the earlier generation.*meant to start empty, move that generation/);
 });

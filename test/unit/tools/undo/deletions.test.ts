@@ -53,7 +53,7 @@ test('a suggested undo command can name the default --etcd-prefix explicitly', (
 });
 
 describe('the list of deletions', () => {
-  test('counts the deletes that do not fit in memory', async () => {
+  test('drops the oldest deletes above its event limit, and reports how many', async () => {
     for (const key of [...numbered('a/'), 'b']) cluster.put(key, 'x');
     cluster.deleteAtOnce(...numbered('a/'));
     const first = cluster.delete('b');
@@ -101,7 +101,7 @@ describe('the list of deletions', () => {
     ]);
   });
 
-  test('never widens the searched prefix', async () => {
+  test('yields a plan that restores only the deleted keys under the searched prefix', async () => {
     for (const key of numbered('a/')) cluster.put(key, 'x');
     cluster.delete(...numbered('a/'));
     const row = await onlyRow({ prefix: Buffer.from('a/1') });
@@ -176,7 +176,7 @@ test.each([false, true])(
 
 describe('undo on an encrypted store', () => {
   test.each([false, true])(
-    'does not assume that a revision range is a namespace termination (one follows: %s)',
+    "of a revision range keeps a Secret's update, reverts a claim's, and warns (the namespace terminates later: %s)",
     async (terminates) => {
       put(NAMESPACE);
       for (const key of [CLAIM, SECRET]) encrypt(key);
@@ -198,7 +198,7 @@ describe('undo on an encrypted store', () => {
     expect((await planRange(first)).warnings.join()).toContain('before their encrypted owners');
   });
 
-  test('a create in flight does not make a terminating namespace look active', async () => {
+  test("restores the state before a namespace's termination, even if an object was created after it began", async () => {
     for (const key of [NAMESPACE, ACCOUNT, CLAIM, '/t/pods/shop/p']) encrypt(key);
     encrypt(NAMESPACE, 'terminating');
     const inFlight = encrypt(SECRET);
@@ -212,7 +212,7 @@ describe('undo on an encrypted store', () => {
     expect(early.problems).toMatchObject([{ reason: expect.stringContaining('may have been terminating') }]);
   });
 
-  test("a namespace's row omits what was deleted after an earlier edit", async () => {
+  test('of a namespace deletion omits a Secret that was deleted between an earlier edit and the termination', async () => {
     for (const key of [NAMESPACE, ACCOUNT, SECRET, NAMESPACE]) encrypt(key);
     cluster.delete(SECRET);
     encrypt(NAMESPACE, 'terminating');
@@ -220,7 +220,7 @@ describe('undo on an encrypted store', () => {
     expect(keysOf(await planRow(cluster, (await deletionsIn(cluster))[1]!))).toEqual([NAMESPACE, ACCOUNT]);
   });
 
-  test('one request that deletes everything is no termination', async () => {
+  test('lists one range delete of everything as a prefix deletion, not as a namespace termination', async () => {
     for (const key of [DEFINITION, NAMESPACE, ACCOUNT, NAMESPACE, DEFINITION, WIDGET]) encrypt(key);
     cluster.deleteAtOnce(WIDGET, DEFINITION, NAMESPACE, ACCOUNT);
     expect(words(await onlyRow())).toBe('--etcd-prefix=/t --deletion=8 --prefix=/t/ --to-revision=7');

@@ -91,7 +91,7 @@ describe('undo of a namespace', () => {
       }
     });
 
-    test('also goes back to that revision for a prefix within the namespace', async () => {
+    test('goes back to the revision before termination for a prefix within the namespace too, with a warning', async () => {
       const made = await plan(before + 4, under('secrets/shop/'));
       expect(paths(made)).toEqual(['secrets/shop/a']);
       expect(made.warnings[0]).toContain(`goes back to revision ${before}`);
@@ -122,7 +122,7 @@ describe('undo of a namespace', () => {
     },
   );
 
-  test('reports a problem if an encrypted namespace cannot be shown to have been active', async () => {
+  test('reports that an encrypted namespace may have been terminating if its earlier history is compacted', async () => {
     encrypts = /./;
     for (const path of [NAMESPACE, ACCOUNT, NAMESPACE]) put(path);
     const revision = (cluster.compactRevision = cluster.revision);
@@ -132,7 +132,7 @@ describe('undo of a namespace', () => {
     expect(problems(made)).toEqual([expect.stringContaining('may have been terminating')]);
   });
 
-  test('reports a problem for an encrypted namespace whose Pods may still be draining', async () => {
+  test('reports that an encrypted namespace may be terminating if it was modified and nothing is deleted yet', async () => {
     encrypts = /./;
     put(NAMESPACE);
     const before = put(ACCOUNT);
@@ -211,7 +211,7 @@ describe('during undo, an object', () => {
     ]);
   });
 
-  test('that was restored from an earlier revision does not count as restored', async () => {
+  test('that an earlier undo restored to an older version is skipped as modified, not as already restored', async () => {
     const early = put('configmaps/shop/a');
     const late = put('configmaps/shop/a', { labels: { a: 'b' } });
     remove('configmaps/shop/a');

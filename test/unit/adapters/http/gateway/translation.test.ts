@@ -176,7 +176,7 @@ describe('a gateway request', () => {
     );
   });
 
-  it('is rejected if its messages nest too deeply', () => {
+  it('is rejected with 200 nested txns, but not with deeply nested arrays in an unknown field', () => {
     const nested = (depth: number): string =>
       depth === 0 ? '{}' : `{"success":[{"request_txn":${nested(depth - 1)}}]}`;
     expect(() => parse('etcdserverpb.TxnRequest', nested(200))).toThrow('exceeded max recursion depth');

@@ -20,7 +20,7 @@ async function rejection(hosts: readonly string[], address: string): Promise<str
   return whyNotFrom(new X509Certificate(cert), address, names);
 }
 
-test('a rejection lists every lookup and its result', async () => {
+test('the error for a peer address that does not match its certificate lists every DNS lookup and its result', async () => {
   expect(await rejection(['quorate.prod.svc', 'gone.prod.svc', '*.quorate-peers.prod.svc'], '10.244.0.5')).toBe(
     'tls: "10.244.0.5" does not match any of DNSNames ["quorate.prod.svc","gone.prod.svc","*.quorate-peers.prod.svc"] (' +
       '"quorate.prod.svc" resolves to ["10.96.0.7","10.96.0.8"]; lookup of "gone.prod.svc" failed: ENOTFOUND; ' +
@@ -35,6 +35,6 @@ test('a rejection reports a failed reverse lookup and the IP SANs', async () => 
   );
 });
 
-test('the certificate is accepted once it covers the reported name', async () => {
+test('a peer is accepted if a wildcard in its certificate covers the reverse DNS name of its address', async () => {
   expect(await rejection(['*.quorate-peers.prod.svc.cluster.local'], '10.244.0.5')).toBeUndefined();
 });

@@ -191,7 +191,7 @@ describe('with mutual TLS', () => {
     expect((await tryConnect(running.port, undefined, { session: refused.session })).isAccepted).toBe(false);
   });
 
-  test('a certificate with the same subject as its CA is fully verified', async () => {
+  test('a certificate with the same subject as its CA is accepted, unless it is forged, expired or only for servers', async () => {
     const running = await listen();
     const elsewhere = new CertificateFolder();
     const namesake = await elsewhere.authority('ours');
@@ -411,7 +411,7 @@ describe('dialing', () => {
     return result;
   }
 
-  test('accepts a certificate with the same subject as its CA after verifying it', async () => {
+  test('accepts a certificate with the same subject as its CA after a failed first dial, and still checks its host', async () => {
     const { endpoint } = await listen();
     /** Members dial repeatedly. */
     const dialOnce = async (port: number): Promise<string | undefined> => {
@@ -540,7 +540,7 @@ describe('RSA keys of 1,024 bits', () => {
     expect(weakKeys(dialing)).toEqual([{ subject: 'CN=weak-peer', bits: 1024, source: '127.0.0.1' }]);
   });
 
-  test('are accepted when --cipher-suites leaves TLS 1.2 without a suite', async () => {
+  test('work over TLS 1.3 when --cipher-suites has no TLS 1.2 suite, and TLS 1.2 stays refused', async () => {
     const own = await ca.issue('weak-server', { rsaBits: 1024 });
     const { port } = await listen({ ciphers: 'TLS_AES_128_GCM_SHA256' }, {}, own);
     expect((await tryConnect(port, client, { ciphers })).isAccepted).toBe(true);

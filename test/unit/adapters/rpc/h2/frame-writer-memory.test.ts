@@ -105,37 +105,40 @@ test('a shared response reaches clients of any speed intact, and is freed after 
   }
 });
 
-test.each([true, false])('a block is written in place to one socket at a time (zero-copy sockets: %s)', (zeroCopy) => {
-  const { segments } = new FramedBlock(new Uint8Array(BLOCK_BYTES).map((_, at) => at % 251));
-  const expected = Buffer.concat(segments);
-  shareAmong(segments[0]!, 3);
-  const send = (streamId: number) => {
-    const [outbound, writer, socket] = [new Outbound(), new FrameWriter({ zeroCopy }), new SlowSocket()];
-    outbound.pushSegments(new BufferList(segments, true));
-    let blockBytes = 0;
-    while (outbound.bytes > 0) {
-      writer.prepareFor(BLOCK_BYTES);
-      const lent = outbound.writeBlock(streamId, 2 ** 30, writer);
-      blockBytes += lent;
-      if (lent === 0) {
-        const bytes = Math.min(outbound.frameBytes, 16_384);
-        writer.beginData(streamId, 0, bytes);
-        outbound.take(bytes, writer);
+test.each([true, false])(
+  'a shared response block is written in place to one socket at a time, and copied for the others (zero-copy: %s)',
+  (zeroCopy) => {
+    const { segments } = new FramedBlock(new Uint8Array(BLOCK_BYTES).map((_, at) => at % 251));
+    const expected = Buffer.concat(segments);
+    shareAmong(segments[0]!, 3);
+    const send = (streamId: number) => {
+      const [outbound, writer, socket] = [new Outbound(), new FrameWriter({ zeroCopy }), new SlowSocket()];
+      outbound.pushSegments(new BufferList(segments, true));
+      let blockBytes = 0;
+      while (outbound.bytes > 0) {
+        writer.prepareFor(BLOCK_BYTES);
+        const lent = outbound.writeBlock(streamId, 2 ** 30, writer);
+        blockBytes += lent;
+        if (lent === 0) {
+          const bytes = Math.min(outbound.frameBytes, 16_384);
+          writer.beginData(streamId, 0, bytes);
+          outbound.take(bytes, writer);
+        }
+        // Over TLS a block is written in place only at the start of a flush.
+        if (outbound.bytes > 400_000 || outbound.bytes === 0) writer.flushTo(socket as unknown as Socket);
       }
-      // Over TLS a block is written in place only at the start of a flush.
-      if (outbound.bytes > 400_000 || outbound.bytes === 0) writer.flushTo(socket as unknown as Socket);
-    }
-    const read = (): void => {
-      socket.read();
-      writer.releaseInFlight();
-      expect(socket.payload(streamId).subarray(5).equals(expected)).toBe(true);
+      const read = (): void => {
+        socket.read();
+        writer.releaseInFlight();
+        expect(socket.payload(streamId).subarray(5).equals(expected)).toBe(true);
+      };
+      return { hasLent: blockBytes > 0, read };
     };
-    return { hasLent: blockBytes > 0, read };
-  };
-  const [first, second] = [send(1), send(3)];
-  first.read();
-  const third = send(5);
-  second.read();
-  third.read();
-  expect([first.hasLent, second.hasLent, third.hasLent]).toEqual([true, false, true]);
-});
+    const [first, second] = [send(1), send(3)];
+    first.read();
+    const third = send(5);
+    second.read();
+    third.read();
+    expect([first.hasLent, second.hasLent, third.hasLent]).toEqual([true, false, true]);
+  },
+);

@@ -49,7 +49,7 @@ describe('WriteScheduler', () => {
     expect(await iterate()).toBe('A');
   });
 
-  it('serves every connection in each iteration while memory is short, so that none looks stalled', async () => {
+  it('sends a small chunk to every connection in one iteration while the memory budget is full', async () => {
     const { add, iterate } = setUp({ isFull: true });
     for (const name of 'abcdef') add(name, 2);
     expect(await iterate()).toBe('a b c d e f');

@@ -126,7 +126,7 @@ describe('a damaged bbolt file', () => {
   test.each([
     ['itself', () => 3],
     ['the next page', (page: number) => page + 1],
-  ])('does not hang the reader if each branch page points only to %s', (_, childOf) => {
+  ])('is rejected without a hang if each branch page points only to %s', (_, childOf) => {
     const pages = 40;
     const bytes = new Uint8Array(pages * PAGE_BYTES);
     const meta = { rootPage: 3, freelistPage: 2, highWater: pages };
@@ -141,7 +141,7 @@ describe('a damaged bbolt file', () => {
     expect(reads(bytes, 'a tree without an end')).toBe(false);
   });
 
-  test('allocates no memory for a page that claims to extend beyond the file', () => {
+  test('is rejected if a page claims a huge overflow beyond the end of the file', () => {
     const bytes = small.slice();
     const meta = { freelistPage: 2, highWater: 2 ** 40 };
     const root = bytes.length / PAGE_BYTES - 1;

@@ -88,10 +88,13 @@ test.each([1, 2, 3, 5, 8, 33, 500])('a database of %i rows can be read back, als
   }
 });
 
-test.each([300, 1400, 2200, 4200, 5000, 10_000])('values of %i bytes leave little of their pages unused', (bytes) => {
-  const sink = { nextPage: 0, write: (pages: Uint8Array) => void (sink.nextPage += pages.length / PAGE_BYTES) };
-  const tree = new TreeWriter(sink);
-  for (let at = 0; at < 1000; at++) tree.add(Buffer.from(String(at).padStart(4, '0')), new Uint8Array(bytes), 0);
-  tree.finish();
-  expect(sink.nextPage * PAGE_BYTES).toBeLessThan(1.2 * 1000 * bytes);
-});
+test.each([300, 1400, 2200, 4200, 5000, 10_000])(
+  'values of %i bytes take less than 1.2 times their size in pages',
+  (bytes) => {
+    const sink = { nextPage: 0, write: (pages: Uint8Array) => void (sink.nextPage += pages.length / PAGE_BYTES) };
+    const tree = new TreeWriter(sink);
+    for (let at = 0; at < 1000; at++) tree.add(Buffer.from(String(at).padStart(4, '0')), new Uint8Array(bytes), 0);
+    tree.finish();
+    expect(sink.nextPage * PAGE_BYTES).toBeLessThan(1.2 * 1000 * bytes);
+  },
+);

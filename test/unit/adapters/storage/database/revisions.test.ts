@@ -80,7 +80,7 @@ test('every revision row is found, in any order of reads', async () => {
   rmSync(dir, { recursive: true });
 });
 
-test('appended revisions are packed densely', async () => {
+test('appended revisions take less than 1.2 times the size of their values', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
   const backend = openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
   const [rows, valueBytes] = [20_000, 300];

@@ -82,7 +82,7 @@ test('a commit that hits a damaged page throws DamagedDataError', async () => {
   backend.close();
 });
 
-test('a lock file that cannot be opened is a system error, and a later attempt succeeds', () => {
+test('a lock file that cannot be opened is a system error, and the unchanged database opens once the obstacle is removed', () => {
   mkdirSync(`${path}-lock`);
   expect(open).toThrow(expect.objectContaining({ code: 'EISDIR', syscall: 'open', path: `${path}-lock` }));
   rmSync(`${path}-lock`, { recursive: true });
@@ -90,7 +90,7 @@ test('a lock file that cannot be opened is a system error, and a later attempt s
   expect(readFileSync(path).equals(intact)).toBe(true);
 });
 
-test('closing truncates the reserve and no more, whatever the meta pages say', async () => {
+test('closing truncates only the preallocated space, even if damaged meta pages claim a smaller file', async () => {
   const backend = open();
   await fill(backend, 'c');
   const sizeBytes = backend.sizeBytes();
@@ -100,7 +100,7 @@ test('closing truncates the reserve and no more, whatever the meta pages say', a
   expect(statSync(path).size).toBe(sizeBytes);
 });
 
-test("a failed page write is retried only if its text fitted into LMDB's buffer, and is never damage", () => {
+test("a failed page write counts as a full disk only if its message fitted into LMDB's buffer, and never as damage", () => {
   const failure = (code: string, sizes: string): Error => {
     const text = `Attempting to write page at position 104857600, size 151552, blocks 3, buffer sizes ${sizes}`;
     return commitFailure(path, new LmdbError(code, `${code}: ${text}`));

@@ -88,13 +88,13 @@ describe('a damaged or foreign file is rejected with its path in the error', () 
     expect(() => openLmdbBackend({ path })).toThrow(path);
   });
 
-  test('a directory that cannot be entered', () => {
+  test('a path whose parent directory is a regular file', () => {
     writeFileSync(join(dir, 'file'), '');
     expect(() => openLmdbBackend({ path: join(dir, 'file', 'data.mdb') })).toThrow(join(dir, 'file'));
   });
 });
 
-test('a file that lacks free pages at its end is healthy', async () => {
+test('a file whose trailing free pages were truncated opens and accepts commits', async () => {
   const backend = openLmdbBackend({ path });
   await fill(backend, 500, 3000);
   await commit(backend, (batch) => {

@@ -89,7 +89,7 @@ describe('entries read back from the WAL', () => {
   });
 });
 
-describe('WAL segments that a follower still needs', () => {
+describe('WAL segments that hold() protects', () => {
   async function filledLog(held: number | undefined): Promise<Log> {
     const log = new Log(2);
     log.wal.hold(held);
@@ -108,7 +108,7 @@ describe('WAL segments that a follower still needs', () => {
     }
   }
 
-  test('are kept, up to a limit', async () => {
+  test('are kept by release() until the hold ends, up to a maximum number of files', async () => {
     const log = await filledLog(40);
     expect(readAll(log.wal.read(40), 60)).toHaveLength(20);
     expect(() => log.wal.read(20)).toThrow('the entries after 20 are not in /wal any more');

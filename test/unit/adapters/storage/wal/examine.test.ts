@@ -98,7 +98,7 @@ test('after a lost first file, the log continues from the second', () => {
   expect(tail).toMatchObject({ continuesFrom: GROUPS, lastIndex: 2 * GROUPS });
 });
 
-test('after the first file is purged, the log starts at a snapshot record that was written after later commits', () => {
+test('a log whose first file was purged has no fault if its snapshot record follows the commits of later entries', () => {
   const log = new WalBytes(1).head();
   for (let index = 21; index <= 30; index++)
     log

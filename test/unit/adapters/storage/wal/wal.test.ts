@@ -251,7 +251,7 @@ describe('WAL segments', () => {
     expect(() => createWal(options(), IDS)).toThrow('there is a WAL in /data/member/wal already');
   });
 
-  test('a segment gets its final name only once its header is durable', () => {
+  test('after a power loss at any step of its creation, the WAL either opens or does not exist', () => {
     for (let step = 1; ; step++) {
       fs = new MemoryFileSystem({ seed: step, defer: loop.defer });
       fs.makeDir('/data/member', 0o700);
@@ -384,7 +384,7 @@ describe('WAL segments', () => {
 
 describe('a disk that fails', () => {
   test.each(['EIO', 'ENOSPC'])(
-    '%s in a write fails all pending and later calls, and nothing is written again',
+    'without a disk-full handler, %s in a write fails all pending and later calls, and nothing is written again',
     (code) => {
       const wal = createWal(options(), IDS);
       append(wal, 1);
@@ -412,7 +412,7 @@ describe('a disk that fails', () => {
   );
 
   test.each(['ENOSPC', 'EDQUOT'])(
-    'on a full disk (%s), appends wait and are written in order once there is space',
+    'with a disk-full handler, appends wait on %s and are written in order once there is space',
     (code) => {
       let times = 0;
       const wal = createWal(options({ clock, onDiskFull: () => times++ }), IDS);
@@ -439,7 +439,7 @@ describe('a disk that fails', () => {
     },
   );
 
-  test('appends wait until there is space to create the next segment', () => {
+  test('with a disk-full handler, appends wait until there is space to create the next segment', () => {
     const wal = createWal(options({ segmentBytes: 500, clock, onDiskFull: () => {} }), IDS);
     fs.faults.create = 'ENOSPC';
     append(wal, 1, 600);
@@ -455,7 +455,7 @@ describe('a disk that fails', () => {
     expect(calls).toEqual(['entry 1', 'entry 2']);
   });
 
-  test('closing does not wait for space', () => {
+  test('closing on a full disk fails the waiting append and the close with ENOSPC', () => {
     const wal = createWal(options({ clock, onDiskFull: () => {} }), IDS);
     fs.faults.write = { code: 'ENOSPC', afterBytes: 0 };
     append(wal, 1);
@@ -483,7 +483,7 @@ describe('a disk that fails', () => {
     expect(fs.syncs).toBe(syncs);
   });
 
-  test('ENOSPC on creating the next segment fails only the appends that need it', () => {
+  test('without a disk-full handler, ENOSPC on creating the next segment fails only the appends that need it', () => {
     const wal = createWal(options({ segmentBytes: 500 }), IDS);
     fs.faults.create = 'ENOSPC';
     append(wal, 1, 600);
@@ -558,7 +558,7 @@ describe('a disk that may hang', () => {
     expect(openWal(options(), 0).log.entries[0]?.data.length).toBe(9 << 20);
   });
 
-  test('no write is pending while the log waits for free space', () => {
+  test('write progress reports no pending write between the retries on a full disk', () => {
     const progress = new WriteProgress();
     const wal = createWal(options({ progress, clock, onDiskFull: () => {} }), IDS);
     fs.faults.write = { code: 'ENOSPC', afterBytes: 0 };
