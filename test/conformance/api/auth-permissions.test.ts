@@ -112,7 +112,7 @@ describeTargets(
     /** Root-only calls. The last column is the result for root. */
     const administration: readonly (readonly [string, Call, string])[] = [
       ['Compact', (client, options) => client.compact({ revision: 1 }, options), 'OK'],
-      ['Alarm, clearing', unary('Maintenance', 'Alarm', { action: 'DEACTIVATE', alarm: 'NOSPACE' }), 'OK'],
+      ['Alarm (DEACTIVATE)', unary('Maintenance', 'Alarm', { action: 'DEACTIVATE', alarm: 'NOSPACE' }), 'OK'],
       ['Alarm (activating NONE)', unary('Maintenance', 'Alarm', { action: 'ACTIVATE', alarm: 'NONE' }), 'OK'],
       ['Hash', (client, options) => client.hash(options), 'OK'],
       ['HashKV', (client, options) => client.hashKv(0, options), 'OK'],
@@ -171,7 +171,7 @@ describeTargets(
       ['LeaseGrant', (client, options) => client.leaseGrant({ TTL: 60 }, options)],
       ['MemberList', (client, options) => client.memberList({}, options)],
       ['MemberList, linearizable', (client, options) => client.memberList({ linearizable: true }, options)],
-      ['Alarm, asking', unary('Maintenance', 'Alarm', { action: 'GET' })],
+      ['Alarm (GET)', unary('Maintenance', 'Alarm', { action: 'GET' })],
       [
         'LeaseRevoke of an unknown lease',
         (client, options) => client.leaseRevoke(5n, options),
@@ -229,7 +229,7 @@ describeTargets(
       expect(refused).toMatchObject({ status: 401, body: expect.stringContaining(BAD_TOKEN) });
     });
 
-    it('Status requires an authenticated user, and root up to 3.5', async () => {
+    it('Status is refused without a token; a non-root user may call it since 3.6, and only root before', async () => {
       const { client, anonymous, user, root } = users;
       expect(await outcome(client.status(anonymous.options))).toBe(EMPTY_NAME);
       expect(await outcome(client.status(user.options))).toBe(target().atLeast('3.6') ? 'OK' : DENIED);

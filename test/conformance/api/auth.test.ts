@@ -79,7 +79,7 @@ describeTargets('users and roles', (target) => {
     await expectError(auth().call('AuthEnable'), 'RootRoleNotExist');
   });
 
-  it('each change increments the auth revision', async () => {
+  it('adding a role and deleting it each increment the auth revision by one', async () => {
     const revision = async (): Promise<bigint> =>
       (await auth().call<{ authRevision: bigint }>('AuthStatus')).authRevision;
     const before = await revision();
@@ -170,7 +170,7 @@ describeTargets('authentication', (target) => {
     }
   });
 
-  it('checks read permission when a watch is created', async () => {
+  it('cancels a new watch on a key that the user may not read, and accepts one on a permitted key', async () => {
     const stream = target().client.watch(user.options);
     stream.send({ create_request: { key: 'own/a' } });
     expect(await stream.next()).toMatchObject({ created: true, canceled: false });
@@ -184,7 +184,7 @@ describeTargets('authentication', (target) => {
     stream.cancel();
   });
 
-  it('checks lease operations against the permissions for the attached keys', async () => {
+  it('denies revoking a lease, or listing its keys, to a user who lacks permission for one attached key', async () => {
     const { client } = target();
     const { ID } = await client.leaseGrant({ TTL: 60 }, user.options);
     await client.put({ key: 'own/leased', lease: ID }, user.options);
@@ -195,7 +195,7 @@ describeTargets('authentication', (target) => {
     await client.leaseRevoke(ID, root.options);
   });
 
-  it('denies administrative calls to a non-root user', async () => {
+  it('denies administrative calls to a non-root user, and does not let even root delete the root user or role', async () => {
     const { client } = target();
     for (const [method, request] of Object.entries({
       UserAdd: { name: 'x', password: 'y' },

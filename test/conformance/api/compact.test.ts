@@ -114,7 +114,7 @@ describeTargets('compact', (target) => {
     watch.cancel();
   });
 
-  it('does not disturb concurrent reads and writes', async () => {
+  it('a physical compaction loses neither concurrent puts nor the latest version of any key', async () => {
     const { client } = target();
     const prefix = target().prefix();
     for (let round = 0; round < 20; round++) {

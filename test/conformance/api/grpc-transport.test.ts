@@ -159,7 +159,7 @@ describeTargets('a gRPC request', (target) => {
   }
 
   test.each<[string, Changes, Uint8Array, CallResult]>([
-    ['is', gzip, flagged(gzipSync(RANGE_A)), OK],
+    ['is gzip-compressed is served', gzip, flagged(gzipSync(RANGE_A)), OK],
     ['is uncompressed under grpc-encoding gzip is served', gzip, message(RANGE_A), OK],
     [
       'is flagged as gzip but is too short for a gzip header is rejected',
@@ -208,7 +208,7 @@ describeTargets('a gRPC request', (target) => {
 
   test.each<[string, Changes]>([
     ['a host header instead of :authority', { ':authority': undefined, host: 'h' }],
-    ['both', { host: 'other' }],
+    ['both a host header and :authority', { host: 'other' }],
     ['an arbitrary :authority', { ':authority': 'evil.example:99' }],
     ['an empty :authority', { ':authority': '' }],
     ['no te header', { te: undefined }],

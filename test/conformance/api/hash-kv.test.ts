@@ -137,7 +137,7 @@ describeTargets('HashKV', (target) => {
     await expectError(client.hashKv(both.model.revision + 1), 'FutureRev');
   });
 
-  it('survives a restart unchanged', async () => {
+  it('still matches the reference model after the server is killed and restarted', async () => {
     await both.put('z', 'last');
     const { client, server } = target();
     await server.kill();

@@ -33,7 +33,7 @@ describeTargets('headers of a new store', (target) => {
 });
 
 describeTargets('response headers', (target) => {
-  it('every response type carries the cluster ID, member ID and Raft term', async () => {
+  it('KV, lease and maintenance responses carry the cluster ID, member ID, Raft term and current revision', async () => {
     const { client } = target();
     const key = target().prefix();
     const put = await client.put({ key, value: 'v' });

@@ -105,7 +105,7 @@ describeTargets('lease expiry', (target) => {
 });
 
 describeTargets('leases across a restart', (target) => {
-  it('survive with their keys, and get their full TTL again', async () => {
+  it('keep their keys after a kill, and expire no earlier than one full TTL after the restart', async () => {
     const { client, server } = target();
     const long = await client.leaseGrant({ TTL: 300, ID: 31 });
     const short = await client.leaseGrant({ TTL: 3, ID: 32 });

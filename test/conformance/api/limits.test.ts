@@ -35,7 +35,7 @@ describeTargets('limits', (target) => {
     expect(range.kvs.reduce((sum, kv) => sum + kv.value.length, 0)).toBe(10_000_000);
   });
 
-  it('refuses malformed protobuf messages', async () => {
+  it('refuses malformed protobuf messages with Internal, and keeps serving', async () => {
     const { client } = target();
     // A length beyond the end, a varint in a bytes field, a truncated tag, and a group.
     for (const bytes of [[0x0a, 0x7f, 0x01], [0x08, 0x01], [0xff], [0x0b]]) {
@@ -78,7 +78,7 @@ describeTargets('limits', (target) => {
     expect(header.revision).toBeGreaterThan(1n);
   });
 
-  it('serves many concurrent calls on one connection', async () => {
+  it('gives each of 1,000 concurrent puts on one connection its own revision', async () => {
     const { client } = target();
     const prefix = target().prefix();
     const puts = await Promise.all(Array.from({ length: 1000 }, (_, i) => client.put({ key: `${prefix}${i}` })));
@@ -154,7 +154,7 @@ describeTargets('keep-alive enforcement', (target) => {
     expect(await pingUntilGoaway(50, 5_000)).toEqual({ code: ENHANCE_YOUR_CALM, text: 'too_many_pings' });
   });
 
-  it('keeps a connection that pings less often than the limit', async () => {
+  it('sends no GOAWAY for a single ping on an idle connection', async () => {
     expect(await pingUntilGoaway(1_500, 2_000)).toBeUndefined();
   });
 });

@@ -263,7 +263,7 @@ describeTargets(
 );
 
 describeTargets('lock service during shutdown', (target) => {
-  it('fails waiting Lock calls with Unavailable', async (context) => {
+  it('fails a waiting Lock call with Unavailable on SIGTERM', async (context) => {
     const { client, kind, server } = target();
     if (kind === 'etcd') {
       const reason = 'etcd does so too, but takes 7 s to stop';

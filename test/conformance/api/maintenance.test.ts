@@ -101,7 +101,7 @@ describeTargets('maintenance', (target) => {
     await expectError(client.moveLeader(0xabcdef), 'BadLeaderTransferee');
   });
 
-  it('Downgrade validates its target version', async () => {
+  it('Downgrade VALIDATE accepts the previous minor version, and refuses a malformed, much older or current one', async () => {
     const { client } = target();
     await expectError(client.downgrade('VALIDATE', 'x'), 'WrongDowngradeVersionFormat');
     await expectError(client.downgrade('VALIDATE', '1.0.0'), 'InvalidDowngradeTargetVersion');
@@ -194,7 +194,7 @@ describeTargets('alarms', (target) => {
     await client.put({ key });
   });
 
-  it('survive a restart', async () => {
+  it('a NOSPACE alarm still refuses puts after a kill and restart, until it is cleared', async () => {
     const { client, memberId: memberID, server } = target();
     await client.alarm({ action: 'ACTIVATE', memberID, alarm: 'NOSPACE' });
     await server.kill();

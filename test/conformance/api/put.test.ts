@@ -129,7 +129,7 @@ describeTargets('put', (target) => {
     expect(await get(key)).toBeUndefined();
   });
 
-  it('refuses contradictory options, a missing key or an unknown lease, and writes nothing', async () => {
+  it('refuses an empty key, contradictory options, ignore_* on an absent key and an unknown lease, and writes nothing', async () => {
     const { client } = target();
     const key = target().prefix();
     const before = (await client.range({ key })).header.revision;

@@ -103,7 +103,7 @@ describeTargets('range stream', (target) => {
     await expectError(stream.drain(), 'Compacted');
   });
 
-  it('reads at a fixed revision and reports the latest one in its header', async (context) => {
+  it('returns the value at a requested past revision, with the current revision in its header', async (context) => {
     if (!hasRangeStream()) target().requires(context, '3.7', 'RangeStream');
     const { client } = target();
     const key = target().prefix();

@@ -156,7 +156,7 @@ describeTargets('txn validation', (target) => {
     await accepted({ success: [put(`${key}1`)], failure: [ignoring] });
   });
 
-  it('refuses ignore_value of a key that the txn itself deletes first, before writing anything', async (context) => {
+  it('refuses ignore_value or ignore_lease of a key that an earlier open-ended delete in the txn removes, and writes nothing', async (context) => {
     const { client, kind } = target();
     if (kind === 'etcd') {
       const reason = 'it crashes etcd 3.5';

@@ -45,7 +45,7 @@ describeTargets('txn execution', (target) => {
     expect(responses[3]?.response_txn).toMatchObject({ succeeded: false, responses: [] });
   });
 
-  it('reads large ranges at a single revision despite concurrent writes', async () => {
+  it("a read-only txn returns two large ranges as of its header's revision, despite concurrent writes", async () => {
     const { client } = target();
     const key = target().prefix();
     const put100 = (from: number): Promise<unknown> =>

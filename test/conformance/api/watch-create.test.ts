@@ -149,7 +149,7 @@ describeTargets('watch create and cancel', (target) => {
     stream.cancel();
   });
 
-  it('treats an empty key as the start of the keyspace', async () => {
+  it('treats an empty key as the key 0x00, both alone and as the start of a range', async () => {
     const { client } = target();
     const key = target().prefix();
     const single = await openWatch(client, { key: '' });
@@ -162,7 +162,7 @@ describeTargets('watch create and cancel', (target) => {
     whole.stream.cancel();
   });
 
-  it('watches a single key, a range, a prefix and an open-ended range', async () => {
+  it('watches on a key, a range, a prefix and an open-ended range each receive only the events of their own keys', async () => {
     const { client } = target();
     const p = target().prefix();
     const stream = client.watch();
@@ -188,7 +188,7 @@ describeTargets('watch create and cancel', (target) => {
     stream.cancel();
   });
 
-  it('serves hundreds of watches on one stream', async () => {
+  it('delivers a put to each of 300 watches on one stream', async () => {
     const { client } = target();
     const p = target().prefix();
     const stream = client.watch();

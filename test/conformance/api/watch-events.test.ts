@@ -132,7 +132,7 @@ describeTargets('watch events', (target) => {
     }
   });
 
-  it('are all delivered in order to a slow reader', async () => {
+  it('are all delivered in order to two streams that are read only after 30 MB of puts', async () => {
     const { client } = target();
     const prefix = target().prefix();
     const { stream } = await openWatch(client, under(prefix));

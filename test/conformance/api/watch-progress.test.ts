@@ -153,7 +153,7 @@ describeTargets(
       stream.cancel();
     });
 
-    it('resumes when a busy watch becomes idle, and never reports a revision ahead of undelivered events', async () => {
+    it('is sent in the pauses between bursts of writes, and never reports a revision ahead of undelivered events', async () => {
       const { client } = target();
       const prefix = target().prefix();
       const { stream } = await openWatch(client, { ...under(prefix), progress_notify: true });

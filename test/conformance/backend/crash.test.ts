@@ -90,7 +90,7 @@ test('kill -9 during commits loses no acknowledged batch and leaves no partial b
   expect(newest).toBeGreaterThan(5);
 });
 
-test('kill -9 during defragmentation loses no acknowledged batch and leaves no temporary file', async () => {
+test('kill -9 amid commits and frequent defragmentations loses no acknowledged batch, and reopening leaves no temporary file', async () => {
   const path = join(dir, 'data.mdb');
   const random = new SeededRandom(2);
   let newest = 0;

@@ -6,7 +6,7 @@ import { bytes, commit, commitBatch, defragment, longKey, scan, text, withView }
 import type { Subject } from './support.ts';
 
 export function longKeyCases(subject: Subject): void {
-  test('keys of up to 100 kB stay in byte order', async () => {
+  test('keys of up to 1 MB are found by get() and last(), and scanned in byte order', async () => {
     const keys: Uint8Array[] = [];
     for (const length of [
       1, 100, 510, 511, 512, 1022, 1023, 1024, 1025, 1977, 1978, 1979, 2047, 2048, 2049, 5000, 100_000,

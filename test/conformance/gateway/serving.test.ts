@@ -80,7 +80,7 @@ describeTargets('the JSON gateway', (target) => {
     await expect.poll(watchers, { timeout: 5000 }).toBe(before);
   });
 
-  it('refuses oversized requests and keeps serving', async () => {
+  it('refuses a put above the request limit with 400 and one above the gRPC limit with 429, and keeps serving', async () => {
     const put = (bytes: number): Promise<HttpResponse> =>
       post(target, '/v3/kv/put', `{"key":"AA==","value":"${'A'.repeat(bytes)}"}`);
     expect(await put(2_200_000)).toMatchObject({ status: 400, body: expect.stringContaining('request is too large') });

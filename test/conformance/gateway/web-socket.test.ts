@@ -92,7 +92,7 @@ describeTargets(
       }
     });
 
-    it('returns the same errors as over HTTP for an unknown path and invalid JSON', async (context) => {
+    it('sends a NotFound error message for an unknown path, and InvalidArgument for invalid JSON', async (context) => {
       const unknown = await Socket.open(target, '/v3/unknown');
       expect(await unknown.next()).toMatchObject({ code: 5, message: 'Not Found' });
       if (target().kind === 'etcd') context.skip(ETCD_WAITS);

@@ -28,7 +28,7 @@ describeTargets('kubernetes leases', (target) => {
     stream.cancel();
   });
 
-  it("an update moves an apiserver's masterleases key to a new lease", async () => {
+  it("an update moves an apiserver's masterleases key to a new lease, so revoking the old lease keeps the key", async () => {
     const { client } = target();
     const key = `/registry/${target().prefix()}masterleases/10.0.0.1`;
     const first = await client.leaseGrant({ TTL: 15 });

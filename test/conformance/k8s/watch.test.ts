@@ -126,7 +126,7 @@ describeTargets(
       },
     );
 
-    it('100 watches on separate connections all receive an event', async () => {
+    it('300 watches on 100 connections all receive an event', async () => {
       const clients = Array.from({ length: 100 }, () => new RawClient(target().server.endpoint));
       const prefix = newPrefix();
       const { revision } = await store().list(prefix, 1);

@@ -25,7 +25,7 @@ test('rejects a plain path, an unknown scheme and a file URL with a host', async
   await expect(openObjectStore('file://mnt/backup')).rejects.toThrow('three slashes');
 });
 
-test('calls on a hung directory can be aborted, and block at most one I/O thread', async () => {
+test("repeated reads of files that hang can each be aborted, and do not exhaust Node's I/O threads", async () => {
   const dir = await mkdtemp(join(tmpdir(), 'quorate-store-'));
   await mkdir(join(dir, 'prod'));
   const paths = ['open', 'silent'].map((name) => join(dir, 'prod', name));

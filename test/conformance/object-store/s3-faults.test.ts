@@ -59,7 +59,7 @@ test('a small object is uploaded with a single PUT', async () => {
   expect(proxy.seen).toEqual([expect.stringMatching(/^PUT .*\/x\?/)]);
 });
 
-test('a write whose response is lost or late is retried and still reports success', async () => {
+test('a write whose response is cut off or never arrives does not fail, and the object is stored', async () => {
   await useShortTimeout();
   for (const fault of [CUT, SILENCE] as const) {
     proxy.handler = onFirstMatch(isPut, async (passing) => {
@@ -90,7 +90,7 @@ test('a multipart upload succeeds although the response to its completion is los
   expect((await bytesOf(store, 'x')).equals(bytes)).toBe(true);
 });
 
-test('a multipart upload that loses its name to another writer leaves no parts', async () => {
+test('if another writer creates the object during a multipart upload, create() returns false and leaves no parts', async () => {
   proxy.handler = onFirstMatch(isCompletion, async (passing) => {
     await store.create('x', chunksOf('theirs'), call);
     return passing.forward();
@@ -180,7 +180,7 @@ test('an interrupted or stalled download resumes at its offset', async () => {
   expect(faults).toEqual([]);
 });
 
-test('a download that is interrupted repeatedly fails instead of returning a truncated object', async () => {
+test('a download whose retries are all cut off without progress fails instead of returning a truncated object', async () => {
   await store.create('x', chunksOf(randomBytes(1000)), call);
   let cutAfter = 100;
   proxy.handler = async (passing) => {
@@ -242,7 +242,7 @@ test.skipIf(checksSignatures)(
   },
 );
 
-test('a server that rejects conditional writes is refused, and probed again later', async () => {
+test('a write fails while the server rejects conditional writes with 501, and succeeds once it accepts them', async () => {
   proxy.handler = (passing) => (isPut(passing) ? refusal(501, 'NotImplemented') : passing.forward());
   const own = await openObjectStore(url);
   await expect(own.create('x', chunksOf('text'), call)).rejects.toThrow('supports conditional writes');
@@ -251,7 +251,7 @@ test('a server that rejects conditional writes is refused, and probed again late
   await own.close();
 });
 
-test('every upload has the checksum that Object Lock requires', async () => {
+test('single and multipart uploads succeed on a server that requires a valid Content-MD5, as Object Lock does', async () => {
   proxy.handler = (passing) => {
     const isValid = passing.headers['content-md5'] === createHash('md5').update(passing.body).digest('base64');
     return isPut(passing) && !isValid ? refusal(400, 'InvalidRequest') : passing.forward();

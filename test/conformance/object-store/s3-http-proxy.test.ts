@@ -103,7 +103,7 @@ test.each(['http', 'https'])('TLS is tunnelled through an %s proxy, and tunnels 
   expect(headers).not.toContain('proxy-authorization');
 });
 
-test("the store's certificate is verified inside the tunnel", async () => {
+test('an S3 server with an untrusted certificate is rejected, also through a proxy tunnel', async () => {
   vi.stubEnv('HTTPS_PROXY', (await startProxy()).url);
   await expect(namesOf(await open('https', ''))).rejects.toThrow('certificate');
 });
@@ -123,12 +123,15 @@ test('a proxy authentication error names the proxy without revealing its passwor
   );
 });
 
-test.each(['http', 'https'])('an unusable %s_proxy is an error, not a direct connection', async (scheme) => {
-  vi.stubEnv(`${scheme}_proxy`, `socks5://${CREDENTIALS}@127.0.0.1:${plain.port}`);
-  await expect(namesOf(await open(scheme))).rejects.toThrow(/socks5:\/\/\*\*\*@127.0.0.1:\d+ is not an HTTP proxy/);
-});
+test.each(['http', 'https'])(
+  'a SOCKS URL in %s_proxy fails the request instead of causing a direct connection',
+  async (scheme) => {
+    vi.stubEnv(`${scheme}_proxy`, `socks5://${CREDENTIALS}@127.0.0.1:${plain.port}`);
+    await expect(namesOf(await open(scheme))).rejects.toThrow(/socks5:\/\/\*\*\*@127.0.0.1:\d+ is not an HTTP proxy/);
+  },
+);
 
-test("a role's credentials are requested through the proxy too", async () => {
+test('the STS request for web identity credentials also goes through HTTP_PROXY', async () => {
   const proxy = await startProxy();
   vi.stubEnv('HTTP_PROXY', proxy.url);
   vi.stubEnv('AWS_ACCESS_KEY_ID', undefined);

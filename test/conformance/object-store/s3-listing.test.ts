@@ -114,12 +114,15 @@ async function listed(behaviour: Behaviour, backup: readonly Entry[] = BACKUP): 
   }
 }
 
-test.each(['SeaweedFS 30GB 4.18', 'nginx'])('objects behind pages of delete markers are found (%s)', async (server) => {
-  expect(await listed({ server, dropsTails: true })).toEqual(LIVE);
-  expect(progressReports).toBe(mock.seen.length);
-});
+test.each(['SeaweedFS 30GB 4.18', 'nginx'])(
+  'a listing is complete although ListObjectsV2 omits the objects after a page of delete markers (server: %s)',
+  async (server) => {
+    expect(await listed({ server, dropsTails: true })).toEqual(LIVE);
+    expect(progressReports).toBe(mock.seen.length);
+  },
+);
 
-test('a correct store is listed without paging through all its delete markers', async () => {
+test('a complete listing from MinIO is verified with four ListObjectVersions requests, not by paging through all delete markers', async () => {
   expect(await listed({ server: 'MinIO', dropsTails: false })).toEqual(LIVE);
   expect(mock.seen.filter((request) => request.includes('versions'))).toHaveLength(4);
 });
@@ -133,7 +136,7 @@ test.each([
   ['denies', refusal(403, 'AccessDenied')],
   ['does not implement', refusal(501, 'NotImplemented')],
   ['ignores', xml('ListBucketResult', '<IsTruncated>true</IsTruncated>')],
-])('a correct store that %s ListObjectVersions can be listed', async (_, versions) => {
+])('a server with a complete ListObjectsV2 can be listed although it %s ListObjectVersions', async (_, versions) => {
   expect(await listed({ server: 'other', dropsTails: false, versions })).toEqual(LIVE);
 });
 
@@ -142,17 +145,23 @@ const DENYING: Behaviour = { server: 'SeaweedFS 30GB 4.18', dropsTails: true, ve
 test.each([
   ['some objects', BACKUP],
   ['no object', entries('g1/log-', 12, 2)],
-])('a SeaweedFS listing with %s fails if it cannot be verified', async (_, backup) => {
-  await expect(listed(DENYING, backup)).rejects.toThrow('permit s3:ListBucketVersions');
-});
+])(
+  'a SeaweedFS listing of a versioned bucket that returns %s fails if ListObjectVersions is denied',
+  async (_, backup) => {
+    await expect(listed(DENYING, backup)).rejects.toThrow('permit s3:ListBucketVersions');
+  },
+);
 
-test('an unversioned SeaweedFS bucket needs no permission for versions', async () => {
+test('an unversioned SeaweedFS bucket can be listed although ListObjectVersions is denied', async () => {
   expect(await listed(DENYING, entries('g1/log-', 0, 2))).toEqual(['g1/log-000', 'g1/log-001']);
 });
 
 test.each([
   ['InternalError', refusal(500, 'InternalError')],
   ['no end', xml('ListVersionsResult', '<IsTruncated>true</IsTruncated><NextKeyMarker>same</NextKeyMarker>')],
-])('a listing whose verification fails (%s) throws instead of returning too few objects', async (message, versions) => {
-  await expect(listed({ server: 'nginx', dropsTails: true, versions })).rejects.toThrow(message);
-});
+])(
+  'a listing whose ListObjectVersions check fails (%s) throws instead of returning too few objects',
+  async (message, versions) => {
+    await expect(listed({ server: 'nginx', dropsTails: true, versions })).rejects.toThrow(message);
+  },
+);

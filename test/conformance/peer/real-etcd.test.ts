@@ -147,7 +147,7 @@ describe.skipIf(!available)("a two-member cluster of etcd and quorate's Raft", (
     expect(appliedPuts('large')[0]).toBe(large);
   });
 
-  test('2,000 entries proposed at once replicate to etcd over the msgapp stream', async () => {
+  test('etcd acknowledges and serves 2,000 puts that the quorate leader proposes in a burst', async () => {
     const puts = Array.from({ length: 2000 }, (_, i) =>
       encodeInternalRaftRequest({
         header: { ID: BigInt(0x5000_0000 + i) },

@@ -146,7 +146,7 @@ describe.skipIf(!available)('snapshot transfer and member removal with etcd', ()
     expect(ours.member.raft.role).toBe('leader');
   });
 
-  test('a removed etcd member learns of its removal from quorate and exits', async () => {
+  test('an etcd member that is removed while quorate leads logs its removal and exits', async () => {
     const [first, third] = servers as [ServerProcess, ServerProcess];
     const id = thirdId;
     const removed = await etcdctl(first.endpoint, ['member', 'remove', id.toString(16)]);
@@ -155,7 +155,7 @@ describe.skipIf(!available)('snapshot transfer and member removal with etcd', ()
     expect(third.logTail()).toContain('the member has been permanently removed from the cluster');
   });
 
-  test('a removed quorate member learns of its removal from etcd', async () => {
+  test('a quorate member that is removed while etcd leads reports its removal, and etcd continues alone', async () => {
     const [first] = servers as [ServerProcess];
     const other = ours.members().find(({ id }) => id !== ours.id)?.id ?? 0n;
     ours.do((raft) => raft.transferLeader(other));

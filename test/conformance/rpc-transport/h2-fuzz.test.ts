@@ -120,25 +120,29 @@ class Fuzzer {
   }
 }
 
-it(`survives ${ROUNDS} fuzzed connections (FUZZ_SEED=${SEED})`, { timeout: 60_000 + ROUNDS * 50 }, async () => {
-  const server = await startEchoServer((options) => new H2Transport(options));
-  const good = new EchoClient(server.port);
-  const random = new SeededRandom(SEED);
-  const fuzzer = new Fuzzer(random);
-  for (let round = 0; round < ROUNDS; round++) {
-    const client = await FrameClient.connect(server.port, Buffer.alloc(0));
-    for (const bytes of fuzzer.session()) {
-      client.send(bytes);
-      if (random.below(5) === 0) await new Promise(setImmediate);
+it(
+  `keeps serving a valid client and leaks no stream during ${ROUNDS} fuzzed HTTP/2 connections (FUZZ_SEED=${SEED})`,
+  { timeout: 60_000 + ROUNDS * 50 },
+  async () => {
+    const server = await startEchoServer((options) => new H2Transport(options));
+    const good = new EchoClient(server.port);
+    const random = new SeededRandom(SEED);
+    const fuzzer = new Fuzzer(random);
+    for (let round = 0; round < ROUNDS; round++) {
+      const client = await FrameClient.connect(server.port, Buffer.alloc(0));
+      for (const bytes of fuzzer.session()) {
+        client.send(bytes);
+        if (random.below(5) === 0) await new Promise(setImmediate);
+      }
+      const response = await good.unary('Now', Buffer.from(String(round)), { timeoutMs: 2000 });
+      expect({ round, response: String(response.messages[0]) }).toEqual({ round, response: String(round) });
+      if (random.below(2) === 0) client.socket.destroy();
+      else client.socket.end();
     }
-    const response = await good.unary('Now', Buffer.from(String(round)), { timeoutMs: 2000 });
-    expect({ round, response: String(response.messages[0]) }).toEqual({ round, response: String(round) });
-    if (random.below(2) === 0) client.socket.destroy();
-    else client.socket.end();
-  }
-  await vi.waitFor(() => expect(server.transport.connections).toBe(1), { timeout: 5000 });
-  expect(server.dispatcher.openStreams).toBe(0);
-  expect(server.logged.filter(({ message: text }) => text === 'gRPC connection failed')).toEqual([]);
-  good.close();
-  await server.stop(100);
-});
+    await vi.waitFor(() => expect(server.transport.connections).toBe(1), { timeout: 5000 });
+    expect(server.dispatcher.openStreams).toBe(0);
+    expect(server.logged.filter(({ message: text }) => text === 'gRPC connection failed')).toEqual([]);
+    good.close();
+    await server.stop(100);
+  },
+);

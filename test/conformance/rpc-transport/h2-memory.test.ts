@@ -54,7 +54,7 @@ describe('a connection above the memory budget', () => {
     expect(held.total - held.clientBytes).toBe(2 * BUDGET_BYTES);
   });
 
-  it('is kept while it uploads a request, and closed at the hard memory limit once it stalls', async () => {
+  it('is not evicted while its upload makes progress, and is evicted once the upload stalls', async () => {
     const { clock, send, evictions } = await connect();
     const prefix = Buffer.of(0, 0, 0x0f, 0, 0);
     await send(headers(1), data(1, prefix, 0));
@@ -69,7 +69,7 @@ describe('a connection above the memory budget', () => {
     expect(evictions()).toBe(1);
   });
 
-  it('is closed at the hard memory limit although it keeps sending CONTINUATION frames', async () => {
+  it('is evicted although it keeps sending large header blocks, which do not count as upload progress', async () => {
     const { clock, send, evictions } = await connect();
     const large = field('x-large', 'x'.repeat(16_000));
     for (let id = 1; id < 40 && evictions() === 0; id += 2) {

@@ -139,12 +139,12 @@ describe('h2 transport at frame level', () => {
       expect(await goawayAfter(frame(T.WindowUpdate, 0, 1, uint32(1)))).toBe(E.Protocol);
     });
 
-    it('refuses frames on streams that the client has ended', async () => {
+    it("resets a stream with STREAM_CLOSED if DATA or HEADERS follow the client's END_STREAM", async () => {
       expect(await rstAfter(1, headers(1, block('/t.Echo/Hold')), data(1), data(1))).toBe(E.StreamClosed);
       expect(await rstAfter(1, headers(1, block('/t.Echo/Hold')), data(1), headers(1))).toBe(E.StreamClosed);
     });
 
-    it('refuses frames on closed streams, new streams out of order, and self-dependency', async () => {
+    it('refuses DATA on a closed stream, a new stream with a lower ID, and a stream that depends on itself', async () => {
       const client = await connect();
       client.send(headers(5), data(5));
       await client.end(5);
@@ -200,7 +200,7 @@ describe('h2 transport at frame level', () => {
         expect([bytes, await goawayAfter(headers(1, Buffer.from(bytes)))]).toEqual([bytes, E.Compression]);
     });
 
-    it('that are malformed cause a stream error', async () => {
+    it('with invalid pseudo-headers or forbidden fields reset only their stream, with PROTOCOL_ERROR', async () => {
       const malformed = [
         block('/x', { ':method': undefined }),
         block('/x', { ':scheme': undefined }),
@@ -494,7 +494,7 @@ describe('h2 transport at frame level', () => {
       },
     );
 
-    it('keeps the connection open when a client resets new streams faster than the rate limit', async () => {
+    it('still serves a call on a connection that has opened and at once reset 20,000 streams', async () => {
       await stopTime();
       const client = await connect();
       const last = 2 * 20_020 + 1;

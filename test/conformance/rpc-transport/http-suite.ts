@@ -116,7 +116,7 @@ export function httpSuite(name: string, make: MakeTransport): void {
       expect(server.logged.map(({ message }) => message)).toContain('HTTP handler failed');
     });
 
-    it('notifies the handler when the client disconnects', async () => {
+    it("notifies the handler when the client cancels the request's stream", async () => {
       const { session, server } = await start();
       const stream = session.request({ ':path': '/never' });
       const response = responseOf(stream);

@@ -132,7 +132,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         other.end();
       });
 
-      it('on a learner, refuses every call that is not allowed for learners', async () => {
+      it('on a learner, serves only the requests that their method allows for learners, and refuses the rest', async () => {
         server.member.isLearner = true;
         const refused = { code: 9, details: 'etcdserver: rpc not supported for learner' };
         expect(await client.unary('Now', bytes(''))).toMatchObject(refused);

@@ -115,7 +115,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       expect(response.headers[':status']).toBe(415);
     });
 
-    it('announces max-concurrent-streams', async () => {
+    it('announces max-concurrent-streams in SETTINGS, and completes a burst of more calls than that', async () => {
       const server = await start({ maxConcurrentStreams: 7 });
       const session = await open(server.port);
       expect(session.remoteSettings.maxConcurrentStreams).toBe(7);
@@ -216,7 +216,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       await vi.waitFor(() => expect(server.transport.connections).toBe(0));
     });
 
-    it('listens on a Unix socket, and replaces a stale socket file', async () => {
+    it('serves a unary call on a Unix socket', async () => {
       const socketPath = path.join(os.tmpdir(), `rpc-${process.pid}-${Math.floor(performance.now() * 1000)}.sock`);
       const first = await startEchoServer(make, { address: { path: socketPath } });
       const client = new EchoClient(`unix:${socketPath}`);

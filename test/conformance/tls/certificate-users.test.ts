@@ -78,7 +78,7 @@ describeSecureServers(
       });
     });
 
-    test("the certificate is ignored for requests that carry the gateway's metadata", async () => {
+    test('a gRPC request with grpcgateway-accept metadata is not authenticated by its certificate, and fails with "user name is empty"', async () => {
       const metadata = { 'grpcgateway-accept': '*/*' };
       await as(rig(), 'alice', async (client) => {
         await expect(client.put({ key: 'a/1' }, { metadata })).rejects.toMatchObject(USER_EMPTY);
@@ -125,7 +125,7 @@ describeSecureServers(
   () => authority,
   FLAGS,
   (rig) => {
-    test('a client certificate is required but does not authenticate a user', async () => {
+    test('a valid client certificate does not authenticate a user, so a put fails with "user name is empty"', async () => {
       await enableAuth(rig());
       await expect(as(rig(), 'alice', put('a/1'))).rejects.toMatchObject(USER_EMPTY);
     });

@@ -94,7 +94,7 @@ describeSecureServers(
       expect(await rig().isServed(`${rig().peerUrl}/version`, own)).toBe(isAccepted);
     });
 
-    test('each rejected certificate is logged with the reason and the remote address', async () => {
+    test('a revoked client certificate and a peer certificate for another host are logged with the reason and the remote address', async () => {
       await rig().isServed(`${rig().process.clientUrl}/health`, certificates['revoked']);
       await rig().isServed(`${rig().peerUrl}/members`, certificates['issued for nowhere.invalid']);
       await expect.poll(() => rig().rejected('client').at(-1), { timeout: 10_000 }).toMatch(/serial .* revoked/);
@@ -165,7 +165,7 @@ describeSecureServers(
   () => authority,
   () => ['--auto-tls', '--peer-auto-tls'],
   (rig) => {
-    test('both ports serve clients that skip verification of the self-signed certificate', async () => {
+    test('the client and peer ports serve clients that skip verification of the self-signed certificate', async () => {
       const url = `${rig().process.clientUrl}/health`;
       await expect(rig().get(url, undefined)).rejects.toThrow(/self-signed/);
       expect(await rig().get(url, undefined, { rejectUnauthorized: false })).toMatchObject({ status: 200 });

@@ -96,7 +96,7 @@ describe('a single member with authentication enabled', () => {
     await expect.poll(count, { timeout: 20_000, interval: 200 }).toBe(0n);
   });
 
-  test('keeps serving other clients during a flood of logins', async () => {
+  test('completes puts and a repeated valid login before a flood of 64 wrong-password logins has finished', async () => {
     const { options } = await loginAt({ client }, 'user', 'secret');
     let finished = 0;
     const storm = Array.from({ length: 64 }, async (_, i) => {
@@ -148,7 +148,7 @@ describe('three members with authentication enabled', () => {
     await cluster?.stop();
   });
 
-  test("accept each other's tokens and enforce the same users and permissions", async () => {
+  test("accept each other's tokens and enforce the same permissions, also after a password change and a leader restart", async () => {
     cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], FLAGS);
     const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     await prepare(one.client);
@@ -224,25 +224,28 @@ describe('JSON web tokens', () => {
     }
   });
 
-  test.skipIf(!available)('of root can revoke a lease on every member even if their auth revision is old', async () => {
-    const [etcd, ours] = await startMixed();
-    for (const member of [etcd, ours]) {
-      const root = await loginAt(member, 'root', 'toor');
-      const { client, name } = member;
-      const { ID } = await client.leaseGrant({ TTL: 600 }, root.options);
-      await client.put({ key: 'leased', lease: ID }, root.options);
-      await root.call('RoleAdd', { name: `after ${name}` });
-      await expectError(client.put({ key: 'other' }, root.options), 'AuthOldRevision');
-      expect((await client.leaseTimeToLive({ ID, keys: true }, root.options)).keys.map(text)).toEqual(['leased']);
-      await client.leaseRevoke(ID, root.options);
-      cluster.useToken(tokenOf(await loginAt(member, 'root', 'toor')));
-      for (const other of cluster.members) {
-        expect((await other.client.range({ key: 'leased' })).count, `${name}, seen by ${other.name}`).toBe(0n);
+  test.skipIf(!available)(
+    'of root with an outdated auth revision cannot put, but can revoke a lease, and etcd and quorate members agree',
+    async () => {
+      const [etcd, ours] = await startMixed();
+      for (const member of [etcd, ours]) {
+        const root = await loginAt(member, 'root', 'toor');
+        const { client, name } = member;
+        const { ID } = await client.leaseGrant({ TTL: 600 }, root.options);
+        await client.put({ key: 'leased', lease: ID }, root.options);
+        await root.call('RoleAdd', { name: `after ${name}` });
+        await expectError(client.put({ key: 'other' }, root.options), 'AuthOldRevision');
+        expect((await client.leaseTimeToLive({ ID, keys: true }, root.options)).keys.map(text)).toEqual(['leased']);
+        await client.leaseRevoke(ID, root.options);
+        cluster.useToken(tokenOf(await loginAt(member, 'root', 'toor')));
+        for (const other of cluster.members) {
+          expect((await other.client.range({ key: 'leased' })).count, `${name}, seen by ${other.name}`).toBe(0n);
+        }
+        expect(new Set(await cluster.hashes()).size).toBe(1);
+        cluster.useToken(undefined);
       }
-      expect(new Set(await cluster.hashes()).size).toBe(1);
-      cluster.useToken(undefined);
-    }
-  });
+    },
+  );
 
   test('with an invalid public key make the server fail at startup with a clear error', async () => {
     writeFileSync(join(dir, 'none.pub'), 'none');
@@ -311,7 +314,7 @@ describe.skipIf(!available)('authentication in a mixed cluster with etcd', () =>
     for (const other of shown.slice(1)) expect(other).toEqual(shown[0]);
   }
 
-  test('Raft snapshots carry users from etcd to quorate and from quorate to etcd', async () => {
+  test('a quorate member that joins by a Raft snapshot from etcd enforces the users and permissions in it', async () => {
     const flags = [...FLAGS, '--snapshot-count=20', '--experimental-snapshot-catchup-entries=5'];
     cluster = await TestCluster.start(['etcd'], flags);
     const [etcd] = cluster.members as [ClusterMember];

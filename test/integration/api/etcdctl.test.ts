@@ -327,26 +327,30 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
     await observer.stop();
   });
 
-  it('make-mirror, in both directions, copies keys between etcd and quorate', { timeout: 60_000 }, async () => {
-    const [one] = sessions;
-    const other = sessions[1] ?? one;
-    if (!one || !other) throw new Error('no target');
-    for (const [from, to, name] of [
-      [one, other, 'forth'],
-      [other, one, 'back'],
-    ] as const) {
-      for (const key of ['a', 'b', 'c']) await etcdctl(from.endpoint, ['put', `${name}/${key}`, `before ${key}`]);
-      const args = ['make-mirror', '--prefix', `${name}/`, '--dest-prefix', `mirror-${name}/`, to.endpoint];
-      const mirror = new RunningTool(from.endpoint, args, { timeoutMs: 50_000 });
-      const arrived = async (): Promise<string> =>
-        (await etcdctl(to.endpoint, ['get', `mirror-${name}/`, '--prefix', '--print-value-only'])).stdout;
-      await expect.poll(arrived, { timeout: 10_000 }).toBe('before a\nbefore b\nbefore c\n');
-      await etcdctl(from.endpoint, ['put', `${name}/d`, 'live']);
-      await etcdctl(from.endpoint, ['del', `${name}/a`]);
-      await expect.poll(arrived, { timeout: 10_000 }).toBe('before b\nbefore c\nlive\n');
-      await mirror.stop();
-    }
-  });
+  it(
+    'make-mirror, in both directions, copies existing keys and live changes between etcd and quorate',
+    { timeout: 60_000 },
+    async () => {
+      const [one] = sessions;
+      const other = sessions[1] ?? one;
+      if (!one || !other) throw new Error('no target');
+      for (const [from, to, name] of [
+        [one, other, 'forth'],
+        [other, one, 'back'],
+      ] as const) {
+        for (const key of ['a', 'b', 'c']) await etcdctl(from.endpoint, ['put', `${name}/${key}`, `before ${key}`]);
+        const args = ['make-mirror', '--prefix', `${name}/`, '--dest-prefix', `mirror-${name}/`, to.endpoint];
+        const mirror = new RunningTool(from.endpoint, args, { timeoutMs: 50_000 });
+        const arrived = async (): Promise<string> =>
+          (await etcdctl(to.endpoint, ['get', `mirror-${name}/`, '--prefix', '--print-value-only'])).stdout;
+        await expect.poll(arrived, { timeout: 10_000 }).toBe('before a\nbefore b\nbefore c\n');
+        await etcdctl(from.endpoint, ['put', `${name}/d`, 'live']);
+        await etcdctl(from.endpoint, ['del', `${name}/a`]);
+        await expect.poll(arrived, { timeout: 10_000 }).toBe('before b\nbefore c\nlive\n');
+        await mirror.stop();
+      }
+    },
+  );
 
   same(
     'users, roles and authentication',
@@ -411,7 +415,7 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
     }
   });
 
-  it('check perf runs to completion', { timeout: 200_000 }, async (context) => {
+  it('check perf passes under the small load on both servers', { timeout: 200_000 }, async (context) => {
     if (process.env['CHECK_PERF'] === undefined) {
       console.info('skipped: check perf takes a minute for each server; set CHECK_PERF=1');
       context.skip('takes a minute for each server; set CHECK_PERF=1');

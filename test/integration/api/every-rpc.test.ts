@@ -32,7 +32,7 @@ async function codeOf(path: string): Promise<number> {
   }
 }
 
-test('every RPC declared in proto/ has a handler', async () => {
+test('no RPC declared in proto/ returns Unimplemented', async () => {
   const paths = ALL_SERVICES.flatMap(({ methods }) => Object.values(methods).map(({ path }) => path));
   const codes = await Promise.all(paths.map(async (path) => [path, await codeOf(path)] as const));
   expect(codes.filter(([, code]) => code === Code.Unimplemented)).toEqual([]);

@@ -44,56 +44,64 @@ function keepBusy(): void {
 }
 
 describe('a delete of very many keys', () => {
-  test('causes no leader change and no failed read in a three-member cluster', { timeout: 240_000 }, async () => {
-    cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], [], { readyTimeoutMs: 60_000 });
-    const leader = await cluster.leader();
-    await fill(leader.client, MANY_KEYS);
-    const before = await leader.client.status();
-    keepBusy();
-    let reads = 0;
-    let isOver = false;
-    const reading = (async () => {
-      for (; !isOver; reads++) await leader.client.range({ key: 'other', serializable: true });
-    })();
-    const { deleted } = await leader.client.deleteRange(RANGE, { timeoutMs: 60_000 });
-    isOver = true;
-    await reading;
-    expect(Number(deleted)).toBe(MANY_KEYS);
-    expect(reads).toBeGreaterThan(10);
-    const after = await leader.client.status();
-    expect([after.leader, after.header.raft_term]).toEqual([before.leader, before.header.raft_term]);
-    for (const hog of hogs.splice(0)) hog.kill('SIGKILL');
-    expect(new Set(await cluster.hashes()).size).toBe(1);
-  });
+  test(
+    'causes no leader change and does not block serializable reads in a three-member cluster with all CPUs busy',
+    { timeout: 240_000 },
+    async () => {
+      cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], [], { readyTimeoutMs: 60_000 });
+      const leader = await cluster.leader();
+      await fill(leader.client, MANY_KEYS);
+      const before = await leader.client.status();
+      keepBusy();
+      let reads = 0;
+      let isOver = false;
+      const reading = (async () => {
+        for (; !isOver; reads++) await leader.client.range({ key: 'other', serializable: true });
+      })();
+      const { deleted } = await leader.client.deleteRange(RANGE, { timeoutMs: 60_000 });
+      isOver = true;
+      await reading;
+      expect(Number(deleted)).toBe(MANY_KEYS);
+      expect(reads).toBeGreaterThan(10);
+      const after = await leader.client.status();
+      expect([after.leader, after.header.raft_term]).toEqual([before.leader, before.header.raft_term]);
+      for (const hog of hogs.splice(0)) hog.kill('SIGKILL');
+      expect(new Set(await cluster.hashes()).size).toBe(1);
+    },
+  );
 
   const withEtcd = etcdBinDir() === undefined ? test.skip : test;
   if (etcdBinDir() === undefined) console.warn(`skipped: a large delete beside etcd: ${NO_ETCD}`);
 
-  withEtcd('leaves etcd and quorate members with the same history', { timeout: 180_000 }, async () => {
-    cluster = await TestCluster.start(['quorate', 'quorate', 'etcd'], [], { readyTimeoutMs: 60_000 });
-    const { client } = await cluster.leader();
-    const sameHashes = async (): Promise<void> => {
-      expect(new Set(await (cluster as TestCluster).hashes()).size).toBe(1);
-    };
-    await fill(client, 3000);
-    const { deleted, prev_kvs: previous } = await client.deleteRange({ ...RANGE, prev_kv: true });
-    expect([Number(deleted), previous.length]).toEqual([3000, 3000]);
-    await sameHashes();
-    const { ID } = await client.leaseGrant({ TTL: 1000 });
-    await fill(client, 2000, ID);
-    await client.leaseRevoke(ID);
-    expect((await client.range({ ...RANGE, count_only: true })).count).toBe(0n);
-    await sameHashes();
-    await fill(client, 2000);
-    const { succeeded, responses } = await client.txn({
-      compare: [{ ...RANGE, target: 'VERSION', result: 'EQUAL', version: 1 }],
-      success: [
-        { request_delete_range: { key: 'many/0000100', range_end: 'many/0001900' } },
-        { request_put: { key: 'many/9', value: 'new' } },
-        { request_range: { ...RANGE, count_only: true } },
-      ],
-    });
-    expect([succeeded, responses.length, responses[2]?.response_range?.count]).toEqual([true, 3, 201n]);
-    await sameHashes();
-  });
+  withEtcd(
+    'by DeleteRange, lease revocation or txn leaves etcd and quorate members with the same hash',
+    { timeout: 180_000 },
+    async () => {
+      cluster = await TestCluster.start(['quorate', 'quorate', 'etcd'], [], { readyTimeoutMs: 60_000 });
+      const { client } = await cluster.leader();
+      const sameHashes = async (): Promise<void> => {
+        expect(new Set(await (cluster as TestCluster).hashes()).size).toBe(1);
+      };
+      await fill(client, 3000);
+      const { deleted, prev_kvs: previous } = await client.deleteRange({ ...RANGE, prev_kv: true });
+      expect([Number(deleted), previous.length]).toEqual([3000, 3000]);
+      await sameHashes();
+      const { ID } = await client.leaseGrant({ TTL: 1000 });
+      await fill(client, 2000, ID);
+      await client.leaseRevoke(ID);
+      expect((await client.range({ ...RANGE, count_only: true })).count).toBe(0n);
+      await sameHashes();
+      await fill(client, 2000);
+      const { succeeded, responses } = await client.txn({
+        compare: [{ ...RANGE, target: 'VERSION', result: 'EQUAL', version: 1 }],
+        success: [
+          { request_delete_range: { key: 'many/0000100', range_end: 'many/0001900' } },
+          { request_put: { key: 'many/9', value: 'new' } },
+          { request_range: { ...RANGE, count_only: true } },
+        ],
+      });
+      expect([succeeded, responses.length, responses[2]?.response_range?.count]).toEqual([true, 3, 201n]);
+      await sameHashes();
+    },
+  );
 });

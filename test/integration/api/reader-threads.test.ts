@@ -120,39 +120,43 @@ test(
   },
 );
 
-test('a hash and a snapshot reflect the state at the time of their request', { timeout: 120_000 }, async () => {
-  const random = new SeededRandom(8);
-  const jobs = new JobRunner(new NodeClock(), () => false);
-  const logger = { child: () => logger, debug() {}, info() {}, warn: fail, error: fail };
-  const meta = new Map([['consistent_index', new Uint8Array(8)]]);
-  for (let round = 0; round < 12; round++) {
-    write(random, 1500);
-    if (round % 3 === 1) rig.store.compact(rig.store.currentRev - 2);
-    if (round % 3 === 2) rig.beginFlush();
-    const { store } = rig;
-    const parts = { jobs, logger, readers: threads, store } as unknown as WorkerJobDeps;
-    const wanted = await jobs.run(store.hashKvJob(0));
-    const files = new NodeFileSystem();
-    const [here, there] = [join(dir, 'here.db'), join(dir, 'there.db')];
-    await jobs.run(new SnapshotFileJob(files, here, rig.buffer.pin(), meta));
-    const hash = hashKv(parts, 0);
-    const local = new SnapshotFileJob(files, there, rig.buffer.pin(), meta);
-    const job = new WorkerJob(parts, { kind: 'snapshot', path: there, meta }, local);
-    const written = jobs.run(job, () => job.isBlocked);
-    write(random, 100);
-    expect(await hash).toEqual(wanted);
-    expect(await written).toBe(readFileSync(here).length);
-    expect(readFileSync(there).equals(readFileSync(here))).toBe(true);
-    for (const path of [here, there]) rmSync(path, { force: true });
-    await rig.flushed();
-  }
-});
+test(
+  "a hash and a snapshot file from a reader thread equal the main thread's, and exclude writes made after the request",
+  { timeout: 120_000 },
+  async () => {
+    const random = new SeededRandom(8);
+    const jobs = new JobRunner(new NodeClock(), () => false);
+    const logger = { child: () => logger, debug() {}, info() {}, warn: fail, error: fail };
+    const meta = new Map([['consistent_index', new Uint8Array(8)]]);
+    for (let round = 0; round < 12; round++) {
+      write(random, 1500);
+      if (round % 3 === 1) rig.store.compact(rig.store.currentRev - 2);
+      if (round % 3 === 2) rig.beginFlush();
+      const { store } = rig;
+      const parts = { jobs, logger, readers: threads, store } as unknown as WorkerJobDeps;
+      const wanted = await jobs.run(store.hashKvJob(0));
+      const files = new NodeFileSystem();
+      const [here, there] = [join(dir, 'here.db'), join(dir, 'there.db')];
+      await jobs.run(new SnapshotFileJob(files, here, rig.buffer.pin(), meta));
+      const hash = hashKv(parts, 0);
+      const local = new SnapshotFileJob(files, there, rig.buffer.pin(), meta);
+      const job = new WorkerJob(parts, { kind: 'snapshot', path: there, meta }, local);
+      const written = jobs.run(job, () => job.isBlocked);
+      write(random, 100);
+      expect(await hash).toEqual(wanted);
+      expect(await written).toBe(readFileSync(here).length);
+      expect(readFileSync(there).equals(readFileSync(here))).toBe(true);
+      for (const path of [here, there]) rmSync(path, { force: true });
+      await rig.flushed();
+    }
+  },
+);
 
 function fail(message: string, fields?: object): void {
   throw new Error(`${message} ${JSON.stringify(fields)}`);
 }
 
-test('the memory of a sorted range is accounted and bounded, even if its limit returns one key', async () => {
+test('a sorted range with limit 1 reports the memory it holds: all values on the main thread, under 70% on a reader thread', async () => {
   write(new SeededRandom(7), 3 * KEYS);
   await rig.flushed();
   await readyThread();
@@ -174,7 +178,7 @@ test('the memory of a sorted range is accounted and bounded, even if its limit r
   expect(heldThere).toBeLessThan(bytes * 0.7);
 });
 
-test('abandoned reads release the data file', async () => {
+test('ranges that are closed unfinished on a reader thread release their database views, and a later range succeeds', async () => {
   write(new SeededRandom(6), KEYS);
   await rig.flushed();
   await readyThread();
@@ -187,7 +191,7 @@ test('abandoned reads release the data file', async () => {
   while (lmdbOf(rig.backend).openViews() > open) await new Promise((resolve) => setTimeout(resolve, 5));
 });
 
-test('when file descriptors run out, reads fall back to the main thread', async () => {
+test('on EMFILE, reader threads decline each read with a warning, and accept reads again once descriptors are available', async () => {
   write(new SeededRandom(9), KEYS);
   await rig.flushed();
   let isFull = false;

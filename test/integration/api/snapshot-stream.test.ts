@@ -157,7 +157,7 @@ const COSTS = {
 };
 
 test.for(Object.entries(COSTS))(
-  'if a client stalls while %s, the snapshot releases its database view and still completes',
+  'if a client stalls while %s, the snapshot releases its database view and completes from a temporary file',
   async ([, cost]) => {
     const hadFile = await take(async () => {
       await cost();

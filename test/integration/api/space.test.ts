@@ -45,7 +45,7 @@ describe.each<{ kinds: readonly ServerKind[] }>([{ kinds: ['quorate'] }, { kinds
   'a cluster of $kinds',
   ({ kinds }) => {
     it(
-      `recovers from NOSPACE ${ROUNDS} times through deletes and kube-apiserver's compactions alone`,
+      `recovers from NOSPACE ${ROUNDS} times with --auto-disarm, through deletes and compactions, without a defragmentation`,
       { timeout: 60_000 + ROUNDS * 60_000 },
       async () => {
         // etcd counts its entire file, including free pages, so it needs a larger quota or a defragmentation.
@@ -79,10 +79,10 @@ describe.each<{ kinds: readonly ServerKind[] }>([{ kinds: ['quorate'] }, { kinds
   },
 );
 
-describe('a NOSPACE alarm whose member went down', () => {
+describe('a NOSPACE alarm whose member is killed or removed', () => {
   const alarms = async (client: RawClient): Promise<unknown> => (await client.alarm({})).alarms;
 
-  it('is cleared after a restart, even if the member was killed before the alarm reached its database', async () => {
+  it('is cleared after a restart with --auto-disarm, even if the member was killed right after raising it', async () => {
     cluster = await TestCluster.start(['quorate'], ['--quota-backend-bytes=1000000']);
     const { client, server } = cluster.members[0]!;
     await expect(client.put({ key: 'too large', value: Buffer.alloc(1_100_000) })).rejects.toThrow(NO_SPACE);
@@ -93,7 +93,7 @@ describe('a NOSPACE alarm whose member went down', () => {
     await client.put({ key: 'k' });
   });
 
-  it('is cleared by the other members when its member is removed', async () => {
+  it('is cleared by the other members, with --auto-disarm, once its member is removed', async () => {
     cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], ['--auto-disarm']);
     const [first, , last] = cluster.members;
     const { client } = first!;

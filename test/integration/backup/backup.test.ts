@@ -49,7 +49,7 @@ async function write(client: RawClient, model: HistoryModel, count: number): Pro
 const flagsFor = (url: string): string[] => [`--backup-to=${url}`, '--backup-interval=100ms'];
 
 describe('a continuous backup', () => {
-  test('can be restored to every revision', async () => {
+  test('is restored with the expected hash at revisions before and after a crash, and refuses a revision beyond its end', async () => {
     const { server, client } = await serve(flagsFor(destination.url));
     const model = new HistoryModel();
     await write(client, model, 60);
@@ -152,7 +152,7 @@ describe('a continuous backup', () => {
     await expect(lonely).rejects.toThrow('not restoring from the backup');
   });
 
-  test('that --restore-from cannot read makes the start fail', async () => {
+  test('in a folder that does not exist makes a start with --restore-from fail', async () => {
     const flags = [`--restore-from=file:///nowhere/at/all`];
     await expect(startQuorate({ flags })).rejects.toThrow('there is no folder /nowhere/at');
   });

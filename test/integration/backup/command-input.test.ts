@@ -26,7 +26,7 @@ test.each([
   ['--at-time', '2026-02-30T00:00:00Z'],
   ['--at-revision', ''],
   ['--at-revision'],
-])('`quorate restore` rejects invalid input: %j %j', async (...flags) => {
+])('`quorate restore` rejects an empty or invalid restore point, and creates no directory: %j %j', async (...flags) => {
   const dataDir = join(dir, 'restored');
   const { exitCode, error } = await runQuorate('restore', '--from', `file://${dir}`, '--data-dir', dataDir, ...flags);
   expect([exitCode, error]).toEqual([128, expect.stringContaining(`for ${flags[0]?.replace('=', '')}:`)]);

@@ -61,7 +61,7 @@ test("a future --at-time restores the newest state, reports that state's time, a
   expect(error).toContain('Warning: --at-time 2999-01-01T00:00:00.000Z is in the future');
 });
 
-test('--key-file can be repeated, and accepts a plain generation only with "none"', async () => {
+test('with --key-file, `backups --check` and `restore` accept an unencrypted generation only if --key-file=none is added', async () => {
   const { url } = member.destination;
   const partial = await runQuorate('backups', url, '--check', keyFlag);
   expect([partial.exitCode, partial.out]).toEqual([1, expect.stringContaining('another key')]);
@@ -72,7 +72,7 @@ test('--key-file can be repeated, and accepts a plain generation only with "none
   expect([refused.exitCode, refused.error]).toEqual([1, expect.stringContaining('add --key-file=none')]);
 });
 
-test('`restore` and `backups` warn of log objects after a gap', async () => {
+test("`restore` and `backups` warn if missing log objects make the backup's newest revisions unreachable", async () => {
   const copy = await copyOfBackup();
   for (const path of (await member.objects('log')).slice(0, -1)) {
     await rm(join(copy, basename(dirname(path)), basename(path)));

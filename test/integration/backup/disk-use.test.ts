@@ -35,28 +35,32 @@ function takenBytes(dir: string): number {
   return [...files.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
-test("a restore needs about twice the database's size in disk space", { timeout: 120_000 }, async () => {
-  const server = await startQuorate();
-  const client = new RawClient(server.endpoint);
-  try {
-    for (let at = 0; at < KEYS; at += AT_A_TIME) {
-      await Promise.all(Array.from({ length: AT_A_TIME }, (_, i) => client.put({ key: `k${at + i}`, value: VALUE })));
+test(
+  "a restore's peak disk use stays below 2.5 times the size of the restored database",
+  { timeout: 120_000 },
+  async () => {
+    const server = await startQuorate();
+    const client = new RawClient(server.endpoint);
+    try {
+      for (let at = 0; at < KEYS; at += AT_A_TIME) {
+        await Promise.all(Array.from({ length: AT_A_TIME }, (_, i) => client.put({ key: `k${at + i}`, value: VALUE })));
+      }
+      await server.kill();
+      await server.restart([`--backup-to=${destination.url}`, '--backup-interval=100ms']);
+      // The first snapshot holds all of these keys, and some log entries follow it.
+      await destination.untilHolds(KEYS + 1);
+      const { header } = await client.put({ key: 'later', value: 'x' });
+      await destination.untilHolds(header.revision);
+    } finally {
+      client.close();
+      await server.stop();
     }
-    await server.kill();
-    await server.restart([`--backup-to=${destination.url}`, '--backup-interval=100ms']);
-    // The first snapshot holds all of these keys, and some log entries follow it.
-    await destination.untilHolds(KEYS + 1);
-    const { header } = await client.put({ key: 'later', value: 'x' });
-    await destination.untilHolds(header.revision);
-  } finally {
-    client.close();
-    await server.stop();
-  }
-  const dataDir = join(destination.dir, 'restored1');
-  let peak = 0;
-  const timer = setInterval(() => (peak = Math.max(peak, takenBytes(dataDir))), POLL_MS);
-  expect(await destination.restore()).toBe(dataDir);
-  clearInterval(timer);
-  const { size } = lstatSync(join(dataDir, 'member', 'snap', 'db'));
-  expect(peak / size).toBeLessThan(PEAK_MAX);
-});
+    const dataDir = join(destination.dir, 'restored1');
+    let peak = 0;
+    const timer = setInterval(() => (peak = Math.max(peak, takenBytes(dataDir))), POLL_MS);
+    expect(await destination.restore()).toBe(dataDir);
+    clearInterval(timer);
+    const { size } = lstatSync(join(dataDir, 'member', 'snap', 'db'));
+    expect(peak / size).toBeLessThan(PEAK_MAX);
+  },
+);

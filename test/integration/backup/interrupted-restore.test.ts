@@ -83,7 +83,7 @@ async function startHere(
   return { ...outcome, markers: directory.readMarkers() };
 }
 
-test('a second server waits for a restore in progress, and a second restore is refused', async () => {
+test('during a --restore-from restore, a second server on the directory waits and then serves it, and restore commands are refused', async () => {
   const member = await emptiedMember();
   const { server, destination, dataDir } = member;
   let second: Promise<void> | undefined;
@@ -144,7 +144,7 @@ async function copyAtEachOperation(
   }
 }
 
-test('the next start reaches the same result after a kill in any file operation of the restore', async () => {
+test('after a simulated kill at each file operation of --restore-from, the next start reaches the same state as without a kill', async () => {
   const member = await emptiedMember();
   const copies = new Map<string, string>();
   const expected = await startHere(member, directoryAccess, (run) => copyAtEachOperation(member.volume, copies, run));

@@ -41,7 +41,7 @@ async function emptyDisk({ server }: ClusterMember): Promise<void> {
   await mkdir(server.dataDir);
 }
 
-test('`inspect` compares a surviving member with the backup, and a member without data refuses to bootstrap', async () => {
+test('`inspect --backup` names the newer of a member and the backup, and an emptied member refuses to bootstrap over that backup', async () => {
   const { backup, cluster } = await startCluster(3);
   const [first, second, lagging] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
   await putAndBackUp(first, backup);
@@ -73,7 +73,7 @@ test('`inspect` compares a surviving member with the backup, and a member withou
   expect(restored).toContain(`Revision ${revision} `);
 });
 
-test('a cluster that began empty while the backup was unreachable is not restored silently', async () => {
+test('after an empty bootstrap during a backup outage, `restore` demands a generation, and drill and --restore-from warn', async () => {
   const { backup, cluster } = await startCluster(1);
   const [member] = cluster.members as [ClusterMember];
   const revision = await putAndBackUp(member, backup);

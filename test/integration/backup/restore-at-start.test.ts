@@ -25,7 +25,7 @@ async function makeFiles(dir: string, ...paths: readonly string[]): Promise<void
   }
 }
 
-test('--restore-from restores into an existing directory and keeps the other files in it', async () => {
+test('--restore-from restores into an existing directory and keeps its other files, but refuses a symlinked member/wal', async () => {
   const member = await SoleMember.start(cleanups);
   const { dataDir, server } = member;
   expect(existsSync(join(dataDir, 'member/automatic-restore'))).toBe(false);
@@ -52,7 +52,7 @@ test('--restore-from restores into an existing directory and keeps the other fil
   expect(await member.refusal()).toContain('is a symbolic link or a mount point');
 });
 
-test('--restore-from with a separate WAL directory never discards a WAL or bootstraps over a blank database', async () => {
+test('with --restore-from and --wal-dir, a surviving WAL is replayed or refused, never discarded, and a blank database is restored', async () => {
   const member = await SoleMember.start(cleanups, { hasWalDir: true });
   const { dataDir, server } = member;
   const walDir = join(member.volume, 'wal');
@@ -97,7 +97,7 @@ test('--restore-from cleans up after a restore that was killed before or after i
   expect([await member.value(), await readdir(dataDir)]).toEqual(['precious', ['member']]);
 });
 
-test('--restore-from refuses an incomplete backup, unless a flag accepts the older state', async () => {
+test('--restore-from refuses a backup whose newest generation lacks its snapshot; --restore-allow-incomplete restores the older one', async () => {
   const member = await SoleMember.start(cleanups);
   const { server } = member;
   await member.putAndStop('first generation');
@@ -120,7 +120,7 @@ test('--restore-from refuses an incomplete backup, unless a flag accepts the old
   expect(server.logTail()).toContain('the restored state ends at revision 2');
 });
 
-test('--restore-from refuses a damaged log object instead of stopping before it', async () => {
+test('--restore-from refuses a damaged last log object; --restore-allow-incomplete restores the state before it', async () => {
   const member = await SoleMember.start(cleanups);
   await member.destination.untilHolds(await member.put('old'));
   await member.putAndStop('new');
@@ -131,7 +131,7 @@ test('--restore-from refuses a damaged log object instead of stopping before it'
   expect(await member.value()).toBe('old');
 });
 
-test('--restore-from works after backup encryption is enabled and after its key is rotated', async () => {
+test('--restore-from works after encryption is enabled, and after a key rotation only if --restore-key-files names the old key', async () => {
   const member = await SoleMember.start(cleanups);
   const [first, second] = [join(member.destination.dir, 'key1'), join(member.destination.dir, 'key2')];
   for (const file of [first, second]) await writeFile(file, randomBytes(32).toString('hex'));

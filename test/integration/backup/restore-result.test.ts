@@ -85,7 +85,7 @@ test('if the newest snapshot is damaged, restore falls back to the older snapsho
   });
 });
 
-test('restore refuses a fallback that would lose recent writes, and names the state that is still restorable', async () => {
+test('if the newest snapshot and an earlier log object are both damaged, restore fails and names the revision still restorable', async () => {
   const [snapshots, logs] = [await member.objects('snapshot'), await member.objects('log')];
   await whileAltered([snapshots[1], logs[1]], flipBit, async () => {
     await expect(restore({})).rejects.toThrow(/no other objects reach revision \d+: .* --at-revision=2$/);

@@ -16,7 +16,7 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-test('a member writes its backup to an S3 bucket and is restored from it', async () => {
+test('a backup to S3 reports its lag during a bucket outage, catches up, and restores every write after the disk is lost', async () => {
   const { proxy, destination } = await startBucket(ends);
   const dataDir = join(destination.dir, 'data');
   const flags = [`--backup-to=${destination.url}`, '--backup-interval=100ms', `--restore-from=${destination.url}`];

@@ -37,7 +37,7 @@ test.each([
   { what: 'its own generation is ahead', isRestoredBetween: false, hasWalDir: true, expected: AHEAD },
   { what: 'a later generation continued from it', isRestoredBetween: true, hasWalDir: false, expected: CONTINUED },
 ])(
-  'a member refuses a volume that is older than the backup ($what), until a flag overrides that once',
+  'a member refuses a volume older than its backup ($what); --restore-keep-local-data overrides that once',
   async ({ isRestoredBetween, hasWalDir, expected }) => {
     const member = await SoleMember.start(cleanups, { hasWalDir });
     const rollBack = await writeOldThenNew(member, isRestoredBetween);
@@ -62,7 +62,7 @@ test.each([
   },
 );
 
-test('a member with a stale volume starts while its bucket is unreachable, and stops before stale data reaches the backup', async () => {
+test('a member on a rolled-back volume starts during a bucket outage, exits when the bucket returns, and leaves the backup intact', async () => {
   const { proxy, destination } = await startBucket(cleanups);
   const member = await SoleMember.start(cleanups, { destination });
   const { server } = member;
@@ -92,7 +92,7 @@ test('a member with a stale volume starts while its bucket is unreachable, and s
   expect(await member.value()).toBe('new');
 });
 
-test('the stale-volume check honours --force-new-cluster across restarts, but not a flag that was left behind', async () => {
+test('--force-new-cluster lets a volume older than the backup start, but the same flag does not excuse a second rollback', async () => {
   const member = await SoleMember.start(cleanups);
   const rollBack = await writeOldThenNew(member, true);
   await rollBack();
@@ -139,7 +139,7 @@ test.for(['quorate restore', 'etcdutl'])(
   },
 );
 
-test('the stale-volume check passes after a key rotation, and beside the generation of an unrelated cluster', async () => {
+test('a current volume is not refused as older than the backup after encryption is enabled, or after an unrelated cluster wrote there', async () => {
   const member = await SoleMember.start(cleanups);
   const { destination, server } = member;
   await member.putAndStop('real');
@@ -177,7 +177,7 @@ test('a member refuses a stale volume after backup encryption was turned on and 
   expect(await member.refusal()).toMatch(AHEAD);
 });
 
-test('a member refuses a volume that was bootstrapped empty without the backup flags', async () => {
+test('a member whose backup holds data refuses a volume that was bootstrapped empty while the backup flags were off', async () => {
   const member = await SoleMember.start(cleanups);
   await member.putAndStop('real');
   await member.loseVolume();
@@ -186,7 +186,7 @@ test('a member refuses a volume that was bootstrapped empty without the backup f
   expect(await member.refusal()).toContain('the directory never held a key');
 });
 
-test("a member migrates etcd's directory, and refuses that directory once the backup is ahead of it", async ({
+test("a member with --restore-from migrates etcd's directory, and refuses a rollback to it once the backup has newer writes", async ({
   skip,
 }) => {
   skip(etcdBinDir() === undefined, NO_ETCD);
@@ -208,7 +208,7 @@ test("a member migrates etcd's directory, and refuses that directory once the ba
   expect(await member.refusal()).toContain('older than the backup');
 });
 
-test('the backup stays restorable after a stale-volume override, if it was ahead only by election entries', async () => {
+test('writes after --restore-keep-local-data are restorable, if the backup was ahead of the volume only by election entries', async () => {
   const member = await SoleMember.start(cleanups);
   await member.putAndStop('old');
   const rollBack = await member.copyVolume();

@@ -151,7 +151,7 @@ test('`undo` refuses a damaged or incomplete backup instead of restoring an olde
   expect(await countOf(own)).toBe(0);
 });
 
-test("`undo` refuses another cluster's backup, even with the same cluster ID, unless a flag allows it", async () => {
+test("`undo` refuses another cluster's backup, even with the same cluster ID, unless --allow-other-cluster is given", async () => {
   const other = await Target.start('quorate', { flags: PEER });
   try {
     expect(other.clusterId).toBe(own.clusterId);

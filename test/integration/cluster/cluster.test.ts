@@ -135,7 +135,7 @@ describe('a cluster of three members', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('a lease survives the loss of the leader, and expires on time under the next one', async () => {
+  test('a leased key survives the kill of the leader, and is deleted later when the lease expires under the next leader', async () => {
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
     const { client } = follower as ClusterMember;
@@ -164,7 +164,7 @@ describe('a cluster of three members', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('without a quorum, writes and linearizable reads fail', async () => {
+  test('without a quorum, writes and linearizable reads fail, while serializable reads succeed', async () => {
     const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     await Promise.all([one.server.kill(), two.server.kill()]);
     const options = { timeoutMs: 2500 };
@@ -179,21 +179,25 @@ describe('a cluster of three members', () => {
   });
 
   // On a busy machine, a disk stall of one election timeout occasionally makes the leadership transfer fail.
-  test('a leader that is stopped gracefully transfers leadership first', { retry: 2 }, async () => {
-    const leader = await cluster.leader();
-    const survivors = await cluster.followers();
-    const writer = new Writer('hand-over/', () => survivors.map(({ client }) => client)).start();
-    await sleep(200);
-    leader.server.signal('SIGTERM');
-    await leader.server.exited();
-    const log = leader.server.logTail();
-    const count = writer.acknowledged.length;
-    await expect.poll(() => writer.acknowledged.length, { timeout: 15_000 }).toBeGreaterThan(count);
-    await writer.stop();
-    await leader.server.restart();
-    for (const { client } of cluster.members) {
-      expect(await eventually(() => writer.missing(client))).toEqual([]);
-    }
-    expect(log).toContain('handed the leadership over');
-  });
+  test(
+    'a leader that receives SIGTERM under load transfers leadership before it exits, and no acknowledged write is lost',
+    { retry: 2 },
+    async () => {
+      const leader = await cluster.leader();
+      const survivors = await cluster.followers();
+      const writer = new Writer('hand-over/', () => survivors.map(({ client }) => client)).start();
+      await sleep(200);
+      leader.server.signal('SIGTERM');
+      await leader.server.exited();
+      const log = leader.server.logTail();
+      const count = writer.acknowledged.length;
+      await expect.poll(() => writer.acknowledged.length, { timeout: 15_000 }).toBeGreaterThan(count);
+      await writer.stop();
+      await leader.server.restart();
+      for (const { client } of cluster.members) {
+        expect(await eventually(() => writer.missing(client))).toEqual([]);
+      }
+      expect(log).toContain('handed the leadership over');
+    },
+  );
 });

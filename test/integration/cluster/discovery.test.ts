@@ -285,7 +285,7 @@ describe('discovery through a v3 discovery service', () => {
     },
   );
 
-  test('works over TLS, with a user and a password', async () => {
+  test('a member bootstraps through a registry that requires TLS and a login, and fails with a wrong password', async () => {
     const certificates = new CertificateFolder();
     started.push({ stop: () => certificates.remove() });
     const authority = await certificates.authority('registry');

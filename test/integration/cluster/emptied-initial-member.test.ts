@@ -8,7 +8,7 @@ import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 withBundleForFile();
 
 test(
-  'an emptied initial member is refused even if it restarts before a peer returns',
+  'a wiped initial member that starts twice while its peers are down exits with "already been bootstrapped" when one returns',
   { timeout: 60_000 },
   async () => {
     // The database must hold the bootstrap entries before the restart.
@@ -35,7 +35,7 @@ test(
 );
 
 test(
-  'a member that gets --force-new-cluster before it has seen a leader admits a new member',
+  'a wiped initial member that never saw a leader can be restarted with --force-new-cluster, and then admits a new member',
   { timeout: 60_000 },
   async () => {
     const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], ['--backend-batch-interval=10ms']);

@@ -37,23 +37,26 @@ describe('a member that lost its disk', () => {
   test.each([
     ['of three', ['quorate', 'quorate', 'quorate']],
     ['of two', ['quorate', 'quorate']],
-    ...(HAS_ETCD ? ([['beside etcd members', ['quorate', 'etcd', 'etcd']]] as const) : []),
-  ] as const)('%s recovers all data, and then votes again', async (_, kinds) => {
-    cluster = await TestCluster.start(kinds);
-    const [member, other] = cluster.members as [ClusterMember, ClusterMember];
-    await other.client.put({ key: 'k', value: 'first' });
-    await empty(member);
-    await member.server.restart(EXISTING);
-    await until('the value on the emptied member', async () => (await valueOn(member, true)) === 'first');
-    // Its vote is needed again when another member is down.
-    const others = cluster.members.filter((one) => one !== member && one !== other);
-    for (const { server } of others.slice(0, 1)) await server.kill();
-    await until('a write with its help', async () => {
-      await member.client.put({ key: 'k', value: 'second' }, { timeoutMs: 2000 });
-      return true;
-    });
-    expect(await valueOn(other, false)).toBe('second');
-  });
+    ...(HAS_ETCD ? ([['with etcd members', ['quorate', 'etcd', 'etcd']]] as const) : []),
+  ] as const)(
+    'in a cluster %s rejoins under its old ID, recovers the data, and counts towards the quorum again',
+    async (_, kinds) => {
+      cluster = await TestCluster.start(kinds);
+      const [member, other] = cluster.members as [ClusterMember, ClusterMember];
+      await other.client.put({ key: 'k', value: 'first' });
+      await empty(member);
+      await member.server.restart(EXISTING);
+      await until('the value on the emptied member', async () => (await valueOn(member, true)) === 'first');
+      // Its vote is needed again when another member is down.
+      const others = cluster.members.filter((one) => one !== member && one !== other);
+      for (const { server } of others.slice(0, 1)) await server.kill();
+      await until('a write with its help', async () => {
+        await member.client.put({ key: 'k', value: 'second' }, { timeoutMs: 2000 });
+        return true;
+      });
+      expect(await valueOn(other, false)).toBe('second');
+    },
+  );
 
   test('does not help to elect a candidate that lacks an acknowledged write', async () => {
     cluster = await TestCluster.start(['quorate', 'quorate', 'quorate']);

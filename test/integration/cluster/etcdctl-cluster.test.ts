@@ -76,81 +76,97 @@ describe.skipIf(!available)('etcdctl on three members', () => {
     await status(session, 'm3');
   });
 
-  same('watch through followers', ['PUT', 'DELETE', 'from m3'], async (session) => {
-    const tools = ['m1', 'm2', 'm3'].map((name) => session.running(name, ['watch', 'w/', '--prefix', '--prev-kv']));
-    // etcdctl does not report when its watch is established, so write a probe key until every watch has seen it.
-    await Promise.all(tools.map((tool) => untilWatching(session, tool)));
-    const before = tools.map(({ stdout }) => stdout.length);
-    for (const name of ['m1', 'm2', 'm3']) await session.run(name, ['put', 'w/key', `from ${name}`]);
-    await session.run('m2', ['del', 'w/key']);
-    for (const [i, tool] of tools.entries()) {
-      await expect.poll(() => tool.stdout.slice(before[i]), { timeout: 15_000 }).toContain('DELETE');
-      // Ignore the probe events of the other tools.
-      const after = tool.stdout.slice(before[i]).replaceAll(/PUT\n(w\/alive\n.*\n)?w\/alive\n.*\n/g, '');
-      session.note(`watch through m${i + 1}:\n${after.slice(after.indexOf('PUT'))}\n`);
-      await tool.stop();
-    }
-    await session.run('m3', ['del', 'w/', '--prefix']);
-  });
-
-  same('lease through followers', [/granted with TTL\(600s\)/, 'keepalived with TTL', /revoked/], async (session) => {
-    const id = await grant(session, 'm2', '600', 'LEASE');
-    await session.run('m3', ['put', 'leased', 'x', `--lease=${id}`]);
-    for (const name of ['m1', 'm2', 'm3']) {
-      await session.run(name, ['lease', 'keep-alive', '--once', id]);
-      await session.run(name, ['lease', 'list']);
-      const left = await session.run(name, ['lease', 'timetolive', id, '--keys'], { quiet: true });
-      session.note(left.replace(/remaining\(\d+s\)/, 'remaining(TIME)'));
-    }
-    const shortId = await grant(session, 'm3', '3', 'SHORT');
-    const alive = session.running('m2', ['lease', 'keep-alive', shortId]);
-    await alive.untilLines(4);
-    session.note(`${alive.stdout.split('\n').slice(0, 4).join('\n')}\n`);
-    await session.run('m3', ['lease', 'revoke', shortId]);
-    await expect.poll(() => alive.stdout, { timeout: 15_000 }).toContain('expired');
-    session.note(`${(await alive.result()).stdout.split('\n').slice(-2).join('\n')}\n`);
-    await session.run('m2', ['lease', 'revoke', id]);
-    await session.run('m3', ['lease', 'keep-alive', '--once', id]);
-    await session.run('m2', ['lease', 'revoke', id]);
-    await session.run('m3', ['get', 'leased']);
-  });
-
-  same('lock, held through one follower and waited for through the other', ['held by m3'], async (session) => {
-    await session.run('m2', ['lock', 'short', 'echo', 'held and left']);
-    const holder = session.running('m2', ['lock', 'resource']);
-    const [key] = await holder.untilLines(1);
-    session.note(`key below the name: ${key?.startsWith('resource/')}\n`);
-    const waiting = session.running('m3', ['lock', 'resource', 'echo', 'held by m3']);
-    await expect.poll(() => waitersOf(session, 'resource/'), { timeout: 15_000 }).toBe(2);
-    await session.run(ALL, ['move-leader', session.id('m2')]);
-    session.note(`while held, after the leader changed: [${waiting.stdout}]\n`);
-    session.note(`holder ended with ${(await holder.stop()).code}\n`);
-    session.note(`then: ${(await waiting.result()).stdout}`);
-    await session.run(ALL, ['move-leader', session.id('m1')]);
-    await expect.poll(() => waitersOf(session, 'resource/'), { timeout: 15_000 }).toBe(0);
-  });
-
-  same('elect through all members', [/^first elected/m, /^second elected/m], async (session) => {
-    const first = session.running('m2', ['elect', 'office', 'first']);
-    await first.untilLines(2);
-    const second = session.running('m3', ['elect', 'office', 'second']);
-    await expect.poll(() => waitersOf(session, 'office/'), { timeout: 15_000 }).toBe(2);
-    const observer = session.running('m1', ['elect', '-l', 'office']);
-    await observer.untilLines(2);
-    session.note(`${first.stdout.split('\n')[1]} elected, [${second.stdout}]\n`);
-    await first.stop();
-    await second.untilLines(2);
-    await observer.untilLines(4);
-    session.note(`${second.stdout.split('\n')[1]} elected\n`);
-    const seen = observer.stdout.split('\n');
-    session.note(`seen: ${seen[1]}, ${seen[3]}\n`);
-    await second.stop();
-    await observer.stop();
-    await expect.poll(() => waitersOf(session, 'office/'), { timeout: 15_000 }).toBe(0);
-  });
+  same(
+    'a watch on each member sees the writes made through every member',
+    ['PUT', 'DELETE', 'from m3'],
+    async (session) => {
+      const tools = ['m1', 'm2', 'm3'].map((name) => session.running(name, ['watch', 'w/', '--prefix', '--prev-kv']));
+      // etcdctl does not report when its watch is established, so write a probe key until every watch has seen it.
+      await Promise.all(tools.map((tool) => untilWatching(session, tool)));
+      const before = tools.map(({ stdout }) => stdout.length);
+      for (const name of ['m1', 'm2', 'm3']) await session.run(name, ['put', 'w/key', `from ${name}`]);
+      await session.run('m2', ['del', 'w/key']);
+      for (const [i, tool] of tools.entries()) {
+        await expect.poll(() => tool.stdout.slice(before[i]), { timeout: 15_000 }).toContain('DELETE');
+        // Ignore the probe events of the other tools.
+        const after = tool.stdout.slice(before[i]).replaceAll(/PUT\n(w\/alive\n.*\n)?w\/alive\n.*\n/g, '');
+        session.note(`watch through m${i + 1}:\n${after.slice(after.indexOf('PUT'))}\n`);
+        await tool.stop();
+      }
+      await session.run('m3', ['del', 'w/', '--prefix']);
+    },
+  );
 
   same(
-    'membership changes that are refused',
+    'lease grant, keep-alive, timetolive and revoke through followers',
+    [/granted with TTL\(600s\)/, 'keepalived with TTL', /revoked/],
+    async (session) => {
+      const id = await grant(session, 'm2', '600', 'LEASE');
+      await session.run('m3', ['put', 'leased', 'x', `--lease=${id}`]);
+      for (const name of ['m1', 'm2', 'm3']) {
+        await session.run(name, ['lease', 'keep-alive', '--once', id]);
+        await session.run(name, ['lease', 'list']);
+        const left = await session.run(name, ['lease', 'timetolive', id, '--keys'], { quiet: true });
+        session.note(left.replace(/remaining\(\d+s\)/, 'remaining(TIME)'));
+      }
+      const shortId = await grant(session, 'm3', '3', 'SHORT');
+      const alive = session.running('m2', ['lease', 'keep-alive', shortId]);
+      await alive.untilLines(4);
+      session.note(`${alive.stdout.split('\n').slice(0, 4).join('\n')}\n`);
+      await session.run('m3', ['lease', 'revoke', shortId]);
+      await expect.poll(() => alive.stdout, { timeout: 15_000 }).toContain('expired');
+      session.note(`${(await alive.result()).stdout.split('\n').slice(-2).join('\n')}\n`);
+      await session.run('m2', ['lease', 'revoke', id]);
+      await session.run('m3', ['lease', 'keep-alive', '--once', id]);
+      await session.run('m2', ['lease', 'revoke', id]);
+      await session.run('m3', ['get', 'leased']);
+    },
+  );
+
+  same(
+    'lock, held through one follower across a leader change, and then granted to a waiter on the other',
+    ['held by m3'],
+    async (session) => {
+      await session.run('m2', ['lock', 'short', 'echo', 'held and left']);
+      const holder = session.running('m2', ['lock', 'resource']);
+      const [key] = await holder.untilLines(1);
+      session.note(`key below the name: ${key?.startsWith('resource/')}\n`);
+      const waiting = session.running('m3', ['lock', 'resource', 'echo', 'held by m3']);
+      await expect.poll(() => waitersOf(session, 'resource/'), { timeout: 15_000 }).toBe(2);
+      await session.run(ALL, ['move-leader', session.id('m2')]);
+      session.note(`while held, after the leader changed: [${waiting.stdout}]\n`);
+      session.note(`holder ended with ${(await holder.stop()).code}\n`);
+      session.note(`then: ${(await waiting.result()).stdout}`);
+      await session.run(ALL, ['move-leader', session.id('m1')]);
+      await expect.poll(() => waitersOf(session, 'resource/'), { timeout: 15_000 }).toBe(0);
+    },
+  );
+
+  same(
+    'elect, where a candidate waiting on one follower succeeds the winner on the other, observed through the leader',
+    [/^first elected/m, /^second elected/m],
+    async (session) => {
+      const first = session.running('m2', ['elect', 'office', 'first']);
+      await first.untilLines(2);
+      const second = session.running('m3', ['elect', 'office', 'second']);
+      await expect.poll(() => waitersOf(session, 'office/'), { timeout: 15_000 }).toBe(2);
+      const observer = session.running('m1', ['elect', '-l', 'office']);
+      await observer.untilLines(2);
+      session.note(`${first.stdout.split('\n')[1]} elected, [${second.stdout}]\n`);
+      await first.stop();
+      await second.untilLines(2);
+      await observer.untilLines(4);
+      session.note(`${second.stdout.split('\n')[1]} elected\n`);
+      const seen = observer.stdout.split('\n');
+      session.note(`seen: ${seen[1]}, ${seen[3]}\n`);
+      await second.stop();
+      await observer.stop();
+      await expect.poll(() => waitersOf(session, 'office/'), { timeout: 15_000 }).toBe(0);
+    },
+  );
+
+  same(
+    'member add, remove, update and promote with used or invalid URLs, unknown IDs or a voter are refused',
     [/Peer URLs already exists/, /member not found/, /URLs/],
     async (session) => {
       await sleep(HEALTHY_MS);
@@ -226,27 +242,31 @@ describe.skipIf(!available)('etcdctl on three members', () => {
     await session.run('m3', ['put', 'a', 'after the removal']);
   });
 
-  same('commands while a member is down', ['unhealthy cluster', 'removed from cluster'], async (session) => {
-    const dead = session.member('m3');
-    await dead.server.kill();
-    const health = await session.run('m1', ['endpoint', 'health', '--cluster'], { quiet: true });
-    session.noteSorted(health.split('\n'));
-    // The two that are left are the quorum.
-    await session.run('m2', ['member', 'remove', session.id('m1')]);
-    await session.run('m2', ['member', 'remove', session.id('m2')]);
-    await session.run('m2', ['member', 'add', 'm4', `--peer-urls=${await peerAddress(session, 'NEW')}`]);
-    await session.run('m2', ['put', 'a', 'with two of three']);
-    await session.run('m2', ['member', 'remove', dead.id.toString(16)]);
-    await session.cluster.drop(dead);
-    // A voter that has not started counts as down.
-    const url = await announce(session, 'm2', 'm5');
-    await session.run('m2', ['member', 'add', 'm6', `--peer-urls=${await peerAddress(session, 'NEXT')}`]);
-    const { name } = await session.join(url);
-    await session.run(name, ['put', 'a', 'through the replacement']);
-    await session.run('m1', ['endpoint', 'health', '--cluster'], { sorted: true });
-    await session.run('m1', ['endpoint', 'hashkv', '--cluster'], { sorted: true });
-    expect(new Set(await session.cluster.hashes()).size).toBe(1);
-  });
+  same(
+    'with one member down, changes that risk the quorum are refused, and the dead member is replaced',
+    ['unhealthy cluster', 'removed from cluster'],
+    async (session) => {
+      const dead = session.member('m3');
+      await dead.server.kill();
+      const health = await session.run('m1', ['endpoint', 'health', '--cluster'], { quiet: true });
+      session.noteSorted(health.split('\n'));
+      // The two that are left are the quorum.
+      await session.run('m2', ['member', 'remove', session.id('m1')]);
+      await session.run('m2', ['member', 'remove', session.id('m2')]);
+      await session.run('m2', ['member', 'add', 'm4', `--peer-urls=${await peerAddress(session, 'NEW')}`]);
+      await session.run('m2', ['put', 'a', 'with two of three']);
+      await session.run('m2', ['member', 'remove', dead.id.toString(16)]);
+      await session.cluster.drop(dead);
+      // A voter that has not started counts as down.
+      const url = await announce(session, 'm2', 'm5');
+      await session.run('m2', ['member', 'add', 'm6', `--peer-urls=${await peerAddress(session, 'NEXT')}`]);
+      const { name } = await session.join(url);
+      await session.run(name, ['put', 'a', 'through the replacement']);
+      await session.run('m1', ['endpoint', 'health', '--cluster'], { sorted: true });
+      await session.run('m1', ['endpoint', 'hashkv', '--cluster'], { sorted: true });
+      expect(new Set(await session.cluster.hashes()).size).toBe(1);
+    },
+  );
 });
 
 /** The cluster version determines which features are served. It is decided shortly after the start. */

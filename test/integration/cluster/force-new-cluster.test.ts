@@ -38,7 +38,7 @@ describe('--force-new-cluster', () => {
     await lost[1]?.server.kill();
   });
 
-  test("keeps all of the surviving member's data", async () => {
+  test('makes the survivor of three the only member, with its ID and its data', async () => {
     const { client, server, id } = survivor;
     await server.restart(['--force-new-cluster']);
     expect(await valueOf('kept')).toEqual(['49']);
@@ -66,7 +66,7 @@ describe('--force-new-cluster', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('has no effect on later starts, until the member has started once without it', async () => {
+  test('is ignored if it stays set on later starts, and applies again only after a start without it', async () => {
     const { server, client } = survivor;
     const memberCount = async (): Promise<number> => (await client.memberList({ linearizable: true })).members.length;
     await server.kill();

@@ -120,7 +120,7 @@ test('`npm run cluster` starts three members, restarts a killed one, stops all o
   expect(await again.ended).toBe(0);
 }, 180_000);
 
-test('`npm run cluster` refuses an unknown flag before it writes anything', async () => {
+test('`npm run cluster` refuses an unknown flag or an invalid value before it creates its data directory', async () => {
   const data = join(dir, 'never');
   for (const flag of ['--members=0', '--base-port=x', '--member=3', '--base-port=65535']) {
     const refused = new LocalCluster(flag, `--data-dir=${data}`);

@@ -100,7 +100,7 @@ function joiningFlags(): string[] {
 
 describe('the first member loses its disk and bootstraps a second cluster', () => {
   test.each(PEER_KINDS)(
-    'it stops when the old %s members reach it, stays stopped, and rejoins by following the error message',
+    'it exits when the old %s members reach it, refuses to restart, and rejoins once wiped and started as an existing member',
     async (kind) => {
       const first = await grownFromOne(kind, 2);
       const others = cluster.members.slice(1);
@@ -127,7 +127,7 @@ describe('the first member loses its disk and bootstraps a second cluster', () =
     expect(await first.server.exited()).toBe(2);
   });
 
-  test('keep-history makes it serve its own data and reject the old members', async () => {
+  test('after it exits on the conflict, `quorate keep-history` makes it serve its own data and reject the old members', async () => {
     const first = await grownFromOne('quorate', 2);
     const others = cluster.members.slice(1);
     await bootstrapAgain(first);
@@ -141,7 +141,7 @@ describe('the first member loses its disk and bootstraps a second cluster', () =
   });
 
   test.each(PEER_KINDS)(
-    'after it has grown again and lost its quorum, it does not follow the old %s leader',
+    'after it has added a member and lost its quorum, its restart fails instead of following the old %s leader',
     async (kind) => {
       const first = await grownFromOne(kind, 2);
       const old = cluster.members.slice(1);
@@ -219,26 +219,29 @@ test('a copy of one member that is started elsewhere with --force-new-cluster an
   for (const member of production.members) await expectValue(member, 'production');
 });
 
-test.each(PEER_KINDS)('a lagging member follows a new %s leader that replaced a member it knows', async (kind) => {
-  const lagging = await start(['quorate', kind, kind]);
-  const [, kept, replaced] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-  await lagging.server.kill();
-  await put(kept, 'old');
-  const later = await cluster.join(kind, await add(kept));
-  await kept.client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: replaced.id });
-  await cluster.drop(replaced);
-  await until('the new member leads', async () => {
-    const leader = await cluster.leader();
-    if (leader !== later) await leader.client.moveLeader(later.id);
-    return leader === later;
-  });
-  await put(later, 'new');
-  await lagging.server.restart();
-  await expectValue(lagging, 'new');
-  expect(existsSync(join(lagging.server.dataDir, 'member', 'diverged'))).toBe(false);
-});
+test.each(PEER_KINDS)(
+  'a member that was down during a member replacement catches up from the new %s member as leader, and is not marked diverged',
+  async (kind) => {
+    const lagging = await start(['quorate', kind, kind]);
+    const [, kept, replaced] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+    await lagging.server.kill();
+    await put(kept, 'old');
+    const later = await cluster.join(kind, await add(kept));
+    await kept.client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: replaced.id });
+    await cluster.drop(replaced);
+    await until('the new member leads', async () => {
+      const leader = await cluster.leader();
+      if (leader !== later) await leader.client.moveLeader(later.id);
+      return leader === later;
+    });
+    await put(later, 'new');
+    await lagging.server.restart();
+    await expectValue(lagging, 'new');
+    expect(existsSync(join(lagging.server.dataDir, 'member', 'diverged'))).toBe(false);
+  },
+);
 
-test('an added member that lost its disk does not vote for a member that missed its first run', async () => {
+test('a wiped added member does not vote for a lagging peer that never saw it run, and waits for the peer with the latest write', async () => {
   const behind = await start(['quorate', 'quorate']);
   const ahead = cluster.members[1] as ClusterMember;
   const peerUrl = await add(behind);
@@ -264,7 +267,7 @@ test('an added member that lost its disk does not vote for a member that missed 
   for (const member of cluster.members) await expectValue(member, 'new');
 });
 
-describe('a follower whose disk was rolled back catches up, and votes again', () => {
+describe('a follower restarted on an older copy of its disk detects the rollback, catches up and completes its rejoin', () => {
   async function expectRecoveryFromRollback(member: ClusterMember, leader: ClusterMember): Promise<void> {
     const { server } = member;
     const copy = temporaryDirectory();

@@ -116,7 +116,7 @@ describe.skipIf(!available)('runbooks that use etcd and its tools', () => {
     expect(await keysOf(n1)).toEqual(['k1', 'k2']);
   });
 
-  test('a lost member is replaced', async () => {
+  test('the runbook for replacing a killed member gives its successor all keys', async () => {
     await put(n1, ['k1', 'k2']);
     await guide.kill('n3');
     await guide.run('replace');

@@ -35,12 +35,12 @@ describe.skipIf(!available)('membership changes', () => {
     return stdout + errors.join('\n');
   }
 
-  test('no member can be added until all current members are known to be healthy', async () => {
+  test('adding a voter right after the cluster starts fails with "unhealthy cluster"', async () => {
     const url = await cluster.newPeerUrl();
     expect(await member('add', 'early', `--peer-urls=${url}`)).toBe('Error: etcdserver: unhealthy cluster');
   });
 
-  test('a learner is added, serves only a few RPCs, catches up and is promoted', async () => {
+  test('a learner is added, serves serializable but not linearizable reads, and accepts writes once promoted', async () => {
     await sleep(HEALTHY_MS);
     const url = await cluster.newPeerUrl();
     expect(await member('add', 'm4', '--learner', `--peer-urls=${url}`)).toMatch(

@@ -179,8 +179,8 @@ describe('a member started empty beside two that were restored', () => {
   });
 });
 
-describe('a member that release 0.1.0 left without the restored data', () => {
-  test('does not become leader, and recovers all keys when restarted with an empty directory', async (context) => {
+describe('an upgraded member that joined a restored cluster under 0.1.0 and never received the restored keys', () => {
+  test('cannot be made leader until it is restarted with an empty directory and has recovered all keys', async (context) => {
     const missing = await releaseMissing();
     if (missing !== undefined) return context.skip(missing);
     const released = await releasedQuorate();

@@ -91,7 +91,7 @@ test.each([['quorate', startQuorate], ...(available ? [['etcd', startEtcd] as co
   },
 );
 
-test('a path that is not a data directory, or a damaged directory, gives a one-line error', async () => {
+test('`snapshot save --data-dir` and `inspect` exit with code 1 and an error for a path that is not a data directory', async () => {
   const { exitCode, error } = await runQuorate(
     'snapshot',
     'save',

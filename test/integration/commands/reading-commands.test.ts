@@ -45,12 +45,12 @@ test.each(['verify', 'usage', 'hashkv', 'inspect'])(
   },
 );
 
-test('options that have no effect cause a warning', async () => {
+test('`usage` on a snapshot file succeeds, and warns that --interval, --user and --wal-dir have no effect', async () => {
   const { exitCode, error } = await runQuorate('usage', snapshot, '--interval=1s', '--user=a', '--wal-dir=x');
   expect([exitCode, error.match(/--\S+(?= has no effect)/g)]).toEqual([0, ['--interval', '--user', '--wal-dir']]);
 });
 
-test('a reading command shares the data directory with other readers, and locks out writers', async () => {
+test("while a reader holds the data directory's lock, `verify` runs, but `to-etcd` and a server are refused", async () => {
   onTestFinished(lockIdle({ dataDir, walDir: '' }, '').release);
   await quorateOutput('verify', dataDir);
   expect((await runQuorate('to-etcd', dataDir)).error).toContain('is in use by another process');

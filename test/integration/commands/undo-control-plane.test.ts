@@ -161,7 +161,7 @@ describe.skipIf(NO_CONTROL_PLANE)('undo in a Kubernetes control plane without en
     expect(await follow(list, '--revert-modified')).toEqual([]);
   });
 
-  test('restores claims that their StatefulSet has replaced with empty ones', async () => {
+  test('restores claims that their StatefulSet has recreated only after it is scaled to 0 and the new claims are deleted', async () => {
     const scaleDownAndDelete = async (): Promise<void> => {
       await plane.kubectl('scale statefulset/db -n running --replicas=0');
       await plane.kubectl('delete pvc --all -n running');

@@ -32,7 +32,7 @@ describeTargets('undo', (target) => {
     for (const key of keys) await target().client.deleteRange({ key });
   };
 
-  test('restores a deletion by one request whose keys have no common prefix', async () => {
+  test('restores all keys of one range delete from the listed options, although the keys have no common prefix', async () => {
     const keys = Array.from({ length: 12 }, (_, i) => `${i}x`);
     await putAll(target(), keys);
     await target().client.deleteRange({ key: '0', range_end: ':' });
@@ -57,7 +57,7 @@ describeTargets('undo', (target) => {
     expect(await stored('/openshift.io/')).toEqual([route]);
   });
 
-  test('asks which Kubernetes cluster is meant, accepts several namespaces, and omits excluded keys', async () => {
+  test('demands --etcd-prefix if two Kubernetes prefixes match, then restores several namespaces except --exclude keys', async () => {
     const paths = ['namespaces/a', 'namespaces/b', 'secrets/a/s', 'secrets/b/s', 'namespaces/c'];
     const keys = ['/hosted/one/', '/hosted/two/'].flatMap((root) => paths.map((path) => root + path));
     const args = ['-n', 'a', '-n', 'b', `--to-revision=${await putAll(target(), keys)}`, '--apply'];
@@ -79,7 +79,7 @@ describeTargets('undo', (target) => {
     });
   });
 
-  test('reports that its list of deletions is truncated, and accepts a revision range that covers several rows', async () => {
+  test('reports that --limit truncated its list of deletions, and restores several deletions given as a --deletion revision range', async () => {
     const keys = ['/calico/ipam/host/n1/block', '/calico/ipam/handle/n1', '/calico/nodes/n1'];
     const revision = await putAll(target(), [...keys, '/calico/nodes/n2']);
     await deleteEach([...keys, '/calico/nodes/n2']);
@@ -117,7 +117,7 @@ describeTargets('undo', (target) => {
     expect(await undo(...args)).toMatchObject({ exitCode: 1, error: expect.stringContaining('expected sha256') });
   });
 
-  test('warns of NOSPACE, and prints JSON although the writes fail', async () => {
+  test('warns of an active NOSPACE alarm in its plan, and reports the failed writes of --apply in its JSON output', async () => {
     const args = ['--prefix=full', `--to-revision=${await putAll(target(), ['full'])}`];
     await deleteEach(['full']);
     await target().client.alarm({ action: 'ACTIVATE', alarm: 'NOSPACE', memberID: target().memberId });
@@ -128,7 +128,7 @@ describeTargets('undo', (target) => {
   });
 });
 
-test('undo warns of a full prefix quota', async () => {
+test('an undo plan warns if the keys to restore lie under a prefix quota that is full', async () => {
   const target = await Target.start('quorate', { flags: ['--prefix-quota=/q/=2keys'] });
   try {
     const args = ['undo', '--prefix=/q/old/', `--to-revision=${await putAll(target, ['/q/old/a'])}`];

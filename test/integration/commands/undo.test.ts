@@ -119,7 +119,7 @@ describeTargets('undo', (target) => {
     expect(stdout).toContain('add --apply');
   });
 
-  test('after a compaction, `history` shows the remaining versions and `undo` points to the backup', async () => {
+  test('after a compaction, `history` shows the remaining versions, and `undo` to a compacted revision fails and suggests --from', async () => {
     const first = await putAll(target(), { d: 'one' });
     const kept = await putAll(target(), { d: 'three' });
     await target().client.compact({ revision: await putAll(target(), { e: '' }) });

@@ -85,7 +85,7 @@ describe('quorate usage', () => {
     await Promise.all(keys.map((key) => client.txn(guardedPut(key, 0, widget))));
   }
 
-  test('escapes prefixes, keys and field managers, in the terminal and in metrics', async () => {
+  test('reports sizes and top keys per prefix, escapes control characters in its output and metrics, and reveals no Secret', async () => {
     const { server, client, at } = await started([]);
     await fill(client);
     const report = await usage(at);
@@ -237,7 +237,7 @@ describe('quorate usage', () => {
     await expectStatus(call('{"sort":"toString"}'), Status.InvalidArgument, /invalid value for sort/);
   });
 
-  test('shows a user only what the user may read', async () => {
+  test('denies a non-root user any prefix beyond its read permission, and leaks no other prefix in its report or in /metrics', async () => {
     const { server, client, at } = await started(['--bcrypt-cost=4', '--prefix-quota=/theirs/=1keys']);
     for (const key of ['/mine/a', '/theirs/a', '/tenant-7/a', '/registry/pods/a/b']) await client.put({ key });
     const anonymous = new AuthClient(client);
@@ -310,7 +310,7 @@ describe('prefix quotas', () => {
     await client.put({ key: '/full/c' });
   });
 
-  test('--kubernetes-prefix moves the resource types, with their quotas and metrics', async () => {
+  test('with --kubernetes-prefix, resource type quotas and metrics apply under the given prefixes instead of /registry', async () => {
     const roots = ['--kubernetes-prefix=kubernetes.io', '--kubernetes-prefix=/clusters/a/'];
     const { server, client } = await started([...roots, '--quota-backend-bytes=20000000', '--resource-type-quota=1%']);
     const value = 'x'.repeat(200_000);
@@ -338,7 +338,7 @@ describe('prefix quotas', () => {
     }
   });
 
-  test('a quota stops one resource type from filling the store', async () => {
+  test('--resource-type-quota=25% rejects creates of a type at that share of the backend quota, while other keys are still accepted', async () => {
     const { client } = await started([`--quota-backend-bytes=${8 * 1024 ** 2}`, '--resource-type-quota=25%']);
     const value = 'x'.repeat(100_000);
     const create = (n: number): Promise<unknown> => client.txn(guardedPut(`${WIDGETS}ns-${n}/w`, 0, value));

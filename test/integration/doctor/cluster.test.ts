@@ -87,7 +87,7 @@ describe('doctor', { concurrent: true }, () => {
     expect(lost.lag).toMatch(/^unknown \[\w+\] the cluster's commit index is not known/m);
   });
 
-  test('passes a healthy etcd cluster, and then reports members whose data differ', async (context) => {
+  test("passes a healthy etcd cluster, reports unknown behind a gRPC proxy, and finds an altered member's data with --deep", async (context) => {
     const { members } = await start(context, ['etcd', 'etcd', 'etcd']);
     const [m1, , m3] = members;
     await m1.client.compact({ revision: 2, physical: true });
@@ -120,7 +120,7 @@ describe('doctor', { concurrent: true }, () => {
     await expectSoon(m1.server, 'data', /^failure .*its data differs/);
   });
 
-  test('passes a mixed cluster, and reports an etcd leader and an unreachable advertised URL', async (context) => {
+  test('passes a mixed cluster, warns that the backup stops under an etcd leader, and reports an unreachable advertised URL', async (context) => {
     const {
       members: [m1, m2, m3],
     } = await start(context, ['quorate', 'quorate', 'etcd']);
@@ -203,7 +203,7 @@ describe('doctor', { concurrent: true }, () => {
   });
 });
 
-test('doctor sees a pending repair on the metrics port, and then the completed one', async () => {
+test("doctor reports, through --metrics-urls, a member that waits for a peer's database, and later its completed repair", async () => {
   const [m1, , m3] = (await startFilled(THREE, true)).members as Three;
   await terminate(m3.server);
   rmSync(databasePath(m3.server.dataDir));

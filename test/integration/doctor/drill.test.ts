@@ -127,7 +127,7 @@ test("a restore drill fails on another cluster's backup, even if both have the s
   expect(await drill(twin)).toMatch(/^1 failure: the data differs/);
 });
 
-test('a restore drill compares data across compactions and under writes, and distinguishes a lagging backup from an incomparable one', async () => {
+test('a restore drill passes under writes, warns of a lagging backup, and reports unknown if the cluster is compacted past it or down', async () => {
   const revision = await put();
   const stale = copyBackup();
   await client.compact({ revision, physical: true });
@@ -153,7 +153,7 @@ test('an interrupted restore drill removes its restored copy', async () => {
   expect(await exit).toEqual([null, 'SIGINT']);
 });
 
-test('a restore drill cannot compare with the cluster without the root role', async () => {
+test('with auth enabled, a restore drill reports unknown for a non-root user, and passes for root', async () => {
   for (const name of ['root', 'app']) await client.unary('etcdserverpb.Auth', 'UserAdd', { name, password: 'secret' });
   await client.unary('etcdserverpb.Auth', 'UserGrantRole', { user: 'root', role: 'root' });
   await client.unary('etcdserverpb.Auth', 'AuthEnable', {});

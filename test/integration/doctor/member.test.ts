@@ -265,7 +265,7 @@ describe('doctor', { concurrent: true }, () => {
     await expectSoon(server, 'backup', /^failure .*has no current snapshot; failed attempts/);
   });
 
-  test('grades quota usage, and reports a missing quota and the auto-compaction retention', async (context) => {
+  test('notes a disabled quota and the auto-compaction retention, warns at 87% of the quota, and fails at 98%', async (context) => {
     const { server, client } = await start(context, 'quorate', {
       flags: ['--quota-backend-bytes=-1', '--auto-compaction-retention=1h'],
     });

@@ -69,7 +69,7 @@ describe.skipIf(!available)('a cluster downgrade', () => {
     expect(await versions()).toMatchObject({ etcdcluster: `${LAST}.0` });
   });
 
-  test('completes when an etcd member of the target version joins, which then takes over', async (context) => {
+  test('completes when an etcd member of the target version joins, which keeps the data after the quorate member is removed', async (context) => {
     if (etcdIsAtLeast('3.7')) {
       const reason = `the real etcd is ${etcdSeries()}, which a cluster at ${LAST} does not go on to`;
       console.info(`skipped: ${context.task.name}: ${reason}`);

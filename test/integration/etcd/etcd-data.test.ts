@@ -45,54 +45,57 @@ describe.skipIf(!available)('quorate migrates an etcd data directory', () => {
   }
 
   // After SIGTERM, etcd's database is at the end of its WAL. After SIGKILL, it is behind.
-  test.each(['SIGTERM', 'SIGKILL'] as const)('after etcd was stopped by %s', async (signal) => {
-    const dataDir = join(dir, signal);
-    const etcd = await startEtcd({ dataDir, flags: ['--snapshot-count=50'] });
-    const [before, members] = await withClient(etcd, async (client) => {
-      await writeRichData(client);
-      return [await readEverything(client), (await client.memberList()).members] as const;
-    });
-    await ended(etcd, signal);
+  test.each(['SIGTERM', 'SIGKILL'] as const)(
+    'with all data and its member ID after etcd got %s; etcd then starts only on the preserved original',
+    async (signal) => {
+      const dataDir = join(dir, signal);
+      const etcd = await startEtcd({ dataDir, flags: ['--snapshot-count=50'] });
+      const [before, members] = await withClient(etcd, async (client) => {
+        await writeRichData(client);
+        return [await readEverything(client), (await client.memberList()).members] as const;
+      });
+      await ended(etcd, signal);
 
-    const quorate = await startQuorate({ dataDir, readyTimeoutMs: 60_000 });
-    await withClient(quorate, async (client) => {
-      expect(await readEverything(client)).toEqual(before);
-      const { ID, name, peerURLs } = members[0] ?? {};
-      expect((await client.memberList()).members).toMatchObject([{ ID, name, peerURLs }]);
-      await client.alarm({ action: 'DEACTIVATE', memberID: ID ?? 0n, alarm: 'NOSPACE' });
-      const { header } = await client.put({ key: 'later', value: 'x' });
-      expect(header.revision).toBe(before.revision + 1n);
-      expect(header.member_id).toBe(ID);
-    });
-    const log = quorate.logTail(1000);
-    expect(log).toContain('kept the original bbolt database');
-    expect(readdirSync(join(dataDir, 'member', 'snap')).filter((name) => !name.startsWith(DATABASE_FILE))).toEqual([
-      'db',
-      FORMAT_1_FILE,
-    ]);
-    await quorate.kill();
+      const quorate = await startQuorate({ dataDir, readyTimeoutMs: 60_000 });
+      await withClient(quorate, async (client) => {
+        expect(await readEverything(client)).toEqual(before);
+        const { ID, name, peerURLs } = members[0] ?? {};
+        expect((await client.memberList()).members).toMatchObject([{ ID, name, peerURLs }]);
+        await client.alarm({ action: 'DEACTIVATE', memberID: ID ?? 0n, alarm: 'NOSPACE' });
+        const { header } = await client.put({ key: 'later', value: 'x' });
+        expect(header.revision).toBe(before.revision + 1n);
+        expect(header.member_id).toBe(ID);
+      });
+      const log = quorate.logTail(1000);
+      expect(log).toContain('kept the original bbolt database');
+      expect(readdirSync(join(dataDir, 'member', 'snap')).filter((name) => !name.startsWith(DATABASE_FILE))).toEqual([
+        'db',
+        FORMAT_1_FILE,
+      ]);
+      await quorate.kill();
 
-    // From then on it is an ordinary quorate directory.
-    await quorate.restart();
-    await withClient(quorate, async (client) => {
-      const after = await readEverything(client);
-      expect([after.revision, after.alarms]).toEqual([before.revision + 1n, []]);
-    });
-    expect(quorate.logTail(1000)).not.toContain('converting bbolt database to LMDB');
-    await quorate.stop();
+      // From then on it is an ordinary quorate directory.
+      await quorate.restart();
+      await withClient(quorate, async (client) => {
+        const after = await readEverything(client);
+        expect([after.revision, after.alarms]).toEqual([before.revision + 1n, []]);
+      });
+      expect(quorate.logTail(1000)).not.toContain('converting bbolt database to LMDB');
+      await quorate.stop();
 
-    // etcd refuses to start on the migrated directory.
-    await expect(startEtcd({ dataDir })).rejects.toThrow('version mismatch');
-    // The preserved original is unchanged, and etcd starts on it.
-    const again = await startEtcd({ dataDir: join(dataDir, 'etcd-original') });
-    expect(await withClient(again, readEverything)).toEqual(before);
-    await again.stop();
-  });
+      // etcd refuses to start on the migrated directory.
+      await expect(startEtcd({ dataDir })).rejects.toThrow('version mismatch');
+      // The preserved original is unchanged, and etcd starts on it.
+      const again = await startEtcd({ dataDir: join(dataDir, 'etcd-original') });
+      expect(await withClient(again, readEverything)).toEqual(before);
+      await again.stop();
+    },
+  );
 
   test.each([
     ['as it is', []],
     ['with a raised revision', ['--bump-revision', '1000', '--mark-compacted']],
-  ])('that etcdutl restored %s', async (name, flags) => {
+  ])('that etcdutl restored %s, and serves the same data as etcd does', async (name, flags) => {
     const file = join(dir, `${name}.db`);
     const source = await startEtcd();
     await withClient(source, async (client) => writeRichData(client, { auth: false, alarm: false }));

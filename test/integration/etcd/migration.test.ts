@@ -113,14 +113,18 @@ describe.skipIf(!available)('the guide for migrating from etcd to quorate', () =
     expect(await hashOf(guide.endpoint(e9))).toEqual(before);
   }
 
-  test('replaces three members one at a time under load', { timeout: TIMEOUT_MS }, async () => {
-    const running = await begin({}, [e1, e2, e3, q1, q2, q3]);
-    await exchange(e1, q1, 3);
-    await exchange(e2, q2, 3);
-    await exchange(e3, q3, 3);
-    await expectUnharmed(running, 3);
-    await backFromSnapshot();
-  });
+  test(
+    'replaces three members one at a time under load without a consistency violation, and a snapshot restores into etcd',
+    { timeout: TIMEOUT_MS },
+    async () => {
+      const running = await begin({}, [e1, e2, e3, q1, q2, q3]);
+      await exchange(e1, q1, 3);
+      await exchange(e2, q2, 3);
+      await exchange(e3, q3, 3);
+      await expectUnharmed(running, 3);
+      await backFromSnapshot();
+    },
+  );
 
   test('has no step that these tests do not cover', async () => {
     guide = await MigrationGuide.create();

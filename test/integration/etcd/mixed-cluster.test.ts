@@ -93,7 +93,7 @@ describe.skipIf(!available)('one etcd member and two quorate members', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('apply a compaction that was requested through a member of the other kind', async () => {
+  test('all apply a compaction that was requested through the etcd member', async () => {
     const [etcd, ours] = cluster.members as [ClusterMember, ClusterMember];
     const { header } = await ours.client.put({ key: 'compact', value: 'x' });
     await etcd.client.compact({ revision: header.revision, physical: true });

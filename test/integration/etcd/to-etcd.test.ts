@@ -185,7 +185,7 @@ describe('a directory converted by `quorate to-etcd`', () => {
   });
 });
 
-describe('`quorate to-etcd` after a crash', () => {
+describe('`quorate to-etcd` with a simulated crash before each rename and removal', () => {
   /** Converts a directory, and returns a copy of it from before each rename and each removal that matters. */
   async function crashedDirectories(): Promise<string[]> {
     const dataDir = copyOf(original);
@@ -214,7 +214,7 @@ describe('`quorate to-etcd` after a crash', () => {
   }
 
   test(
-    'at any step, no server starts with partial data, and a second run completes the conversion',
+    'quorate serves all data, etcd and 0.2.0 serve all data or refuse to start, and a second run completes the conversion',
     { timeout: 240_000 },
     async () => {
       const crashed = await crashedDirectories();
@@ -305,7 +305,7 @@ describe('`quorate to-etcd` refuses to run and changes nothing', () => {
   });
 });
 
-test('`quorate to-etcd` warns about the safeguards that etcd lacks', async () => {
+test('`quorate to-etcd` succeeds with two warnings on a directory with the forced-new-cluster and authoritative markers', async () => {
   const dataDir = copyOf(original);
   for (const name of ['forced-new-cluster', 'authoritative']) writeFileSync(join(dataDir, 'member', name), '');
   const { exitCode, error } = await runQuorate('to-etcd', '--data-dir', dataDir);

@@ -52,7 +52,7 @@ describe.skipIf(!available)("metrics compared with etcd's", () => {
   for (const size of ['one', 'three'] as const) {
     const name = size === 'one' ? '1 member' : '3 members';
 
-    it(`${name}: every etcd metric exists, with the same type, labels and buckets`, () => {
+    it(`${name}: every etcd metric that is not a listed difference exists, with the same type, labels and buckets`, () => {
       const { etcd, quorate } = { etcd: families.etcd[size], quorate: families.quorate[size] };
       expect(etcd.size).toBeGreaterThan(80);
       const expected = [...etcd.values()].filter((family) => isExpected(family.name, quorate));
@@ -86,7 +86,7 @@ describe.skipIf(!available)("metrics compared with etcd's", () => {
     expect(keys('etcd').filter((key) => !own.has(key))).toEqual([]);
   });
 
-  it('every listed difference really exists', () => {
+  it('each metric that is listed as a difference is present or absent on etcd and quorate as the list says', () => {
     const { one, three } = families.quorate;
     const etcd = [...families.etcd.one.keys(), ...families.etcd.three.keys()];
     const own = [...one.keys(), ...three.keys()];

@@ -67,7 +67,7 @@ describe("etcd's alerts and dashboard", () => {
       expect(absent(expression, await scrape(member.server.endpoint), /^etcd_network_peer_/)).toEqual([]);
     });
 
-    it('the metrics change with requests, watches and leases', async () => {
+    it('the open-stream counts follow a watch and a keep-alive stream, and puts increase the backend commit count', async () => {
       const { client, server } = member;
       const streams = (service: string): Promise<number> => openStreams(server.endpoint, service);
       await track('requests', [member], async () => {

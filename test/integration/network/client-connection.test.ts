@@ -193,7 +193,7 @@ describe.skipIf(etcdBinDir() === undefined)('connection settings', () => {
     expect(await run('quorate', '--endpoints {plain} GET', command)).toMatchObject({ code: 0, stderr });
   });
 
-  test('the client skips a member without quorum, and uses it only if no other is reachable', async () => {
+  test('after a read fails on a member without quorum, the client moves to the next endpoint; `usage` still works on that member', async () => {
     const first = await member(startQuorate());
     const endpoints = [first, String(values['plain'])];
     const connection = await Connection.open(connectionSettings({ endpoints, 'command-timeout': '2s' }, {}));

@@ -81,7 +81,7 @@ test('the TLS client port serves HTTP beside gRPC, also to HTTP/2 clients', asyn
   expect(await secureGet(`${clientUrl}/version`, { ca: authority.cert })).toMatchObject({ status: 200 });
 });
 
-test('metrics listeners work with and without TLS, and one client port serves both', async () => {
+test('metrics listeners work with and without TLS, and one client port serves both plaintext and TLS', async () => {
   const [plain, secure, both] = [await freePort(), await freePort(), await freePort()];
   await start([
     `--trusted-ca-file=${authority.caFile}`,
@@ -152,7 +152,7 @@ test('snapshot save accepts an intermediate CA as --cacert', async () => {
   expect(existsSync(file)).toBe(true);
 });
 
-test('snapshot save from an IP address prints no warning, and verifies the address', async () => {
+test('snapshot save over TLS to an IP address prints no warning, and fails if the certificate does not name that address', async () => {
   const { file: program, args } = quorateCommand();
   const save = (url: string) => {
     const flags = [`--cacert=${authority.caFile}`, '--dial-timeout=5s', `--endpoints=${url}`];
@@ -189,7 +189,7 @@ test('snapshot save works with --cacert, --cert and --key, and fails without the
   expect(await save(`--endpoints=${clientUrl}`, '--insecure-skip-tls-verify', ...own)).toMatchObject({ exitCode: 0 });
 });
 
-test('certificates generated at startup persist across a restart', async () => {
+test('--auto-tls presents the same certificate after a restart', async () => {
   running = await startQuorate({ isSecure: true, flags: ['--auto-tls'] });
   const { clientUrl } = running;
   const serial = async (): Promise<string> =>
@@ -221,7 +221,7 @@ test.each([
   expect(existsSync(dataDir)).toBe(false);
 });
 
-test('the server stops in time although TLS handshakes hang', async () => {
+test('the server exits within 5 s of SIGTERM although a connection never starts its TLS handshake', async () => {
   const { clientPort } = await start([]);
   const hanging = connect(clientPort, '127.0.0.1');
   hanging.on('error', () => {});

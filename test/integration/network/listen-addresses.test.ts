@@ -22,7 +22,7 @@ const hasIpv6 = spawnSync('ip', ['-6', 'addr', 'show', 'dev', 'lo']).stdout?.toS
 if (!hasIpv6) console.info('skipped: addresses of IPv6: this machine has none');
 
 describe.skipIf(!hasIpv6)('a listen URL with 0.0.0.0', () => {
-  test('binds every address, for clients, peers and metrics', async () => {
+  test('accepts both IPv4 and IPv6 connections, for clients, peers and metrics', async () => {
     const [clients, peers, metrics] = [await freePort(), await freePort(), await freePort()];
     running = await startQuorate({
       flags: [
@@ -45,7 +45,7 @@ describe.skipIf(!hasIpv6)('a listen URL with 0.0.0.0', () => {
   });
 });
 
-test('health checks get a response while clients hold the maximum number of connections', async () => {
+test("/livez on the separate metrics port responds while idle connections exhaust the client port's connection limit", async () => {
   const { kind, file, args } = quorateCommand();
   const metrics = await freePort();
   running = await startQuorate(
@@ -68,7 +68,7 @@ test('health checks get a response while clients hold the maximum number of conn
   }
 });
 
-test('the command line may begin with the program name, as it does for an image without an entrypoint', () => {
+test('a first argument of `etcd`, its path or `quorate` is ignored, so that --version after it works', () => {
   const { file, args } = quorateCommand();
   for (const program of ['etcd', '/usr/local/bin/etcd', 'quorate']) {
     expect(execFileSync(file, [...args, program, '--version']).toString()).toContain('etcd Version');

@@ -94,7 +94,7 @@ describe.skipIf(!available)('mutual TLS between etcd and quorate members', () =>
     expect(kvs.map(({ key }) => text(key)).filter((key) => key.endsWith(' 29')).length).toBeGreaterThan(1);
   });
 
-  test('running members use renewed certificates', async () => {
+  test('members present a renewed peer certificate without a restart, and a restarted member rejoins with it', async () => {
     const before = await authority.issue('visitor', { hosts: [], commonName: 'member' });
     const serial = async (url: string): Promise<string> =>
       (await secureGet(`${url}/version`, { ca: authority.cert, cert: before.cert, key: before.key })).serial;
@@ -108,7 +108,7 @@ describe.skipIf(!available)('mutual TLS between etcd and quorate members', () =>
     await writeThroughAll('after the renewal');
   });
 
-  test('the cluster version is negotiated over TLS', async () => {
+  test("every member reports the etcd member's minor version as the cluster version", async () => {
     for (const { server } of cluster.members) {
       const version = async (): Promise<unknown> => (await fetch(`${server.clientUrl}/version`)).json();
       await expect.poll(version, { timeout: 15_000 }).toMatchObject({ etcdcluster: `${etcdSeries()}.0` });
@@ -116,7 +116,7 @@ describe.skipIf(!available)('mutual TLS between etcd and quorate members', () =>
   });
 });
 
-test('members with certificates generated at startup form a cluster', async () => {
+test('members with --peer-auto-tls form a cluster', async () => {
   cluster = await TestCluster.start(available ? ['quorate', 'etcd'] : ['quorate', 'quorate'], ['--peer-auto-tls'], {
     peerScheme: 'https',
   });
@@ -154,7 +154,7 @@ test('members that trust an intermediate CA form a cluster', async () => {
   }
 });
 
-test('an initial member whose outgoing peer connections are rejected serves over the incoming ones', async () => {
+test('an initial member whose peer certificate is valid only for server use still joins and serves writes', async () => {
   const usual = authority.peerFlags(await authority.issue('usual'));
   const serverOnly = [authority.peerFlags(await authority.issue('server-only', { usages: ['server'] }))];
   const flagsOf = (): string[] => serverOnly.pop() ?? usual;

@@ -35,7 +35,7 @@ describeTargets('/debug', (target) => {
     });
   });
 
-  it('is read-only, and serves no profiles unless they are enabled', async () => {
+  it('/debug/vars returns 405 for POST, and profile paths return 404 without --enable-pprof', async () => {
     expect((await get('/debug/vars', 'POST')).status).toBe(405);
     const paths = ['/debug/pprof/', '/debug/pprof/profile?seconds=1', '/debug/pprof/heap', '/debug/requests'];
     for (const path of [...paths, '/config/local/log']) expect([path, (await get(path)).status]).toEqual([path, 404]);
@@ -67,7 +67,7 @@ describe('/debug/pprof', () => {
     expect((await get('/unknown')).status).toBe(404);
   });
 
-  it('Go-specific paths respond with the alternative to use', async () => {
+  it('Go-specific profiles such as goroutine and mutex return 501 with an explanation', async () => {
     for (const name of ['goroutine', 'threadcreate', 'block', 'mutex', 'symbol', 'trace']) {
       const { status, headers, body } = await get(`/${name}?debug=1`);
       expect([name, status, headers['content-type']]).toEqual([name, 501, 'text/plain; charset=utf-8']);

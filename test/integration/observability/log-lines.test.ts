@@ -25,7 +25,7 @@ describe.each(targetKinds())('a member that runs %s', (kind: ServerKind) => {
   if (isMissing) console.info(`skipped: lines of the log of ${kind}: ${NO_ETCD}`);
 
   test.skipIf(isMissing)(
-    'logs the lines that tools rely on, and can be found by its process name',
+    "logs etcd's messages for startup, slow requests, snapshots and hash checks, and has its own name in /proc/PID/comm",
     { timeout: 120_000 },
     async () => {
       const file = join(dir, `${kind}.log`);

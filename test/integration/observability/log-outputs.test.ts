@@ -23,16 +23,20 @@ it('a log file that cannot be opened fails the start with a one-line error, and 
   expect(existsSync(dataDir)).toBe(false);
 });
 
-it('every log output receives every line, including a rotated file', { timeout: 90_000 }, async () => {
-  const path = join(dir, 'quorate.log');
-  const flags = [`--log-outputs=stderr,${path}`, '--enable-log-rotation'];
-  const server = await startQuorate({ flags, readyTimeoutMs: 60_000 });
-  const shown = server.logTail().split('\n');
-  // Stop gracefully: a killed process may have written a line to only one output.
-  server.signal('SIGTERM');
-  await server.exited();
-  await server.stop();
-  const stored = readFileSync(path, 'utf8').split('\n');
-  expect(shown.length).toBeGreaterThan(3);
-  expect(stored).toEqual(expect.arrayContaining(shown));
-});
+it(
+  'a log file with --enable-log-rotation receives every startup line that stderr does',
+  { timeout: 90_000 },
+  async () => {
+    const path = join(dir, 'quorate.log');
+    const flags = [`--log-outputs=stderr,${path}`, '--enable-log-rotation'];
+    const server = await startQuorate({ flags, readyTimeoutMs: 60_000 });
+    const shown = server.logTail().split('\n');
+    // Stop gracefully: a killed process may have written a line to only one output.
+    server.signal('SIGTERM');
+    await server.exited();
+    await server.stop();
+    const stored = readFileSync(path, 'utf8').split('\n');
+    expect(shown.length).toBeGreaterThan(3);
+    expect(stored).toEqual(expect.arrayContaining(shown));
+  },
+);

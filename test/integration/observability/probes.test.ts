@@ -56,13 +56,13 @@ describe.each(commands)('the only running member of three [$kind]', { timeout: 6
     return response?.status ?? 0;
   }
 
-  test('passes the liveness probe', async () => {
+  test('returns 200 for /livez and serializable /health on the metrics port', async () => {
     expect(await http(`${metricsUrl}/livez`)).toMatchObject({ status: 200, body: expect.stringContaining('ok') });
     const response = await http(`${metricsUrl}/health?exclude=NOSPACE&serializable=true`);
     expect(response).toMatchObject({ status: 200, body: '{"health":"true","reason":""}' });
   });
 
-  test('fails the readiness probe', async () => {
+  test('returns 503 for /health and /readyz/linearizable_read on the metrics port', async () => {
     const response = await http(`${metricsUrl}/health`);
     expect(response.status).toBe(503);
     expect(response.body).toContain('RAFT NO LEADER');

@@ -182,7 +182,7 @@ describe.concurrent.each(hasEtcd ? (['etcd', 'quorate'] as const) : (['quorate']
   });
 });
 
-describe('requests are unaffected by a trace collector', () => {
+describe('a member serves 6,000 traced requests and stops promptly with a trace collector', () => {
   const REQUESTS = 6000;
 
   async function expectServes(server: ServerProcess, client: RawClient): Promise<void> {

@@ -264,7 +264,7 @@ describe.runIf(hasBrowser())('the dashboard of a three-member cluster', () => {
     expect(await page.title()).toBe('Watch · quorate');
   });
 
-  test('would not let an injected script write keys or contact other hosts', async () => {
+  test('its content security policy blocks page scripts from calling write endpoints, contacting other origins and setting innerHTML', async () => {
     const page = await open(url);
     await rows(page, 'Members').first().waitFor();
     for (const path of ['/v3/kv/put', '/v3/kv/txn', '/v3/maintenance/defragment', 'http://127.0.0.1:1/']) {
@@ -486,7 +486,7 @@ describe.runIf(hasBrowser())('the dashboard of a store that fills up', () => {
 });
 
 describe.runIf(hasBrowser())('the dashboard of a member that writes a backup', () => {
-  test("shows the backup's contents and the free space", async () => {
+  test('lists the backup with its revision, and shows the free space of the quota', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'ui-backup-'));
     const backup = [`--backup-to=${pathToFileURL(folder).href}`, '--backup-interval=100ms'];
     const server = await startQuorate({ flags: ['--enable-ui', ...backup], readyTimeoutMs });
@@ -521,22 +521,25 @@ describe('the dashboard', () => {
     }
   });
 
-  test.runIf(hasBrowser())('is also served on metrics URLs, and needs the gRPC gateway only for keys', async () => {
-    const metrics = `http://127.0.0.1:${await freePort()}`;
-    const flags = ['--enable-ui', '--enable-grpc-gateway=false', `--listen-metrics-urls=${metrics}`];
-    const server = await startQuorate({ flags, readyTimeoutMs });
-    try {
-      for (const base of [metrics, server.clientUrl]) {
-        const page = await open(`${base}/ui/`);
-        await expect.poll(() => rows(page, 'Members').count(), SOON).toBe(1);
-        await page.getByRole('link', { name: 'Keys' }).click();
-        await expectText(page.locator('.notice'), '--enable-grpc-gateway');
+  test.runIf(hasBrowser())(
+    'without the gRPC gateway, shows members on client and metrics URLs, and its Keys page asks for --enable-grpc-gateway',
+    async () => {
+      const metrics = `http://127.0.0.1:${await freePort()}`;
+      const flags = ['--enable-ui', '--enable-grpc-gateway=false', `--listen-metrics-urls=${metrics}`];
+      const server = await startQuorate({ flags, readyTimeoutMs });
+      try {
+        for (const base of [metrics, server.clientUrl]) {
+          const page = await open(`${base}/ui/`);
+          await expect.poll(() => rows(page, 'Members').count(), SOON).toBe(1);
+          await page.getByRole('link', { name: 'Keys' }).click();
+          await expectText(page.locator('.notice'), '--enable-grpc-gateway');
+        }
+      } finally {
+        await Promise.all(opened.map(({ page }) => page.goto('about:blank')));
+        await server.stop();
       }
-    } finally {
-      await Promise.all(opened.map(({ page }) => page.goto('about:blank')));
-      await server.stop();
-    }
-  });
+    },
+  );
 });
 
 function picture(chart: Locator): Promise<string> {

@@ -24,7 +24,7 @@ async function withClient<T>(hosts: string | string[], body: (client: Etcd3) => 
 }
 
 describe('an embedded server', () => {
-  test('uses the given data directory and log destination', async () => {
+  test('keeps its keys in the given dataDir across a restart, and passes its log lines to onLog', async () => {
     const dataDir = await mkdtemp(join(tmpdir(), 'embedding-'));
     try {
       const lines: string[] = [];
@@ -42,7 +42,7 @@ describe('an embedded server', () => {
     }
   });
 
-  test('can stop and restart members, which keep their endpoints', async () => {
+  test('of three members accepts a write while one is stopped, and that member serves it after its restart', async () => {
     const server = await startServer({ members: 3 });
     try {
       const [first, second] = server.members;
@@ -99,7 +99,7 @@ describe('an embedded server', () => {
     }
   });
 
-  test('that cannot start reports why, and leaves nothing open', async () => {
+  test('rejects invalid options or a port in use with the reason, and a later server can use the same directory and port', async () => {
     await expect(startServer({ flags: { nonsense: 1 } })).rejects.toThrow('unknown flag --nonsense');
     await expect(startServer({ flags: { name: 'x' } })).rejects.toThrow('startServer itself sets --name');
     await expect(startServer({ members: 0 })).rejects.toThrow('members: 0');

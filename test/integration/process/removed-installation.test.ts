@@ -55,7 +55,7 @@ test(
 );
 
 test(
-  'the backup starts when its member first leads, even after the installed files are removed',
+  'a member writes its first backup snapshot although its installed files were removed during startup',
   { timeout: 60_000 },
   async () => {
     const { dir, installed, command } = install();

@@ -54,7 +54,7 @@ test('NOTIFY_SOCKET may be a path relative to the working directory', { timeout:
 });
 
 test.each(['/nowhere/notify', '@quorate-nobody'])(
-  'a server that cannot reach the notify socket %s still serves',
+  'a server that cannot reach the notify socket %s logs that and keeps running',
   { timeout: 60_000 },
   async (address) => {
     const running = await start(address);
@@ -63,22 +63,26 @@ test.each(['/nowhere/notify', '@quorate-nobody'])(
   },
 );
 
-test('a member that was removed while it was down notifies systemd before it exits', { timeout: 120_000 }, async () => {
-  const command = quorateCommand();
-  const quorate = {
-    ...command,
-    file: 'env',
-    args: [`NOTIFY_SOCKET=${join(dir, 'notify')}`, command.file, ...command.args],
-  };
-  const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], ['--strict-reconfig-check=false'], {
-    quorate,
-  });
-  onTestFinished(() => cluster.stop());
-  await expect.poll(() => notifications, { timeout: 10_000 }).toHaveLength(3);
-  const [removed] = (await cluster.followers()) as [ClusterMember];
-  await removed.server.kill();
-  await (await cluster.leader()).client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: removed.id });
-  await expect(removed.server.restart()).rejects.toThrow('permanently removed');
-  expect(await removed.server.exited()).toBe(0);
-  await expect.poll(() => notifications, { timeout: 10_000 }).toHaveLength(4);
-});
+test(
+  'a member that was removed while it was down notifies systemd at its next start, and then exits with code 0',
+  { timeout: 120_000 },
+  async () => {
+    const command = quorateCommand();
+    const quorate = {
+      ...command,
+      file: 'env',
+      args: [`NOTIFY_SOCKET=${join(dir, 'notify')}`, command.file, ...command.args],
+    };
+    const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], ['--strict-reconfig-check=false'], {
+      quorate,
+    });
+    onTestFinished(() => cluster.stop());
+    await expect.poll(() => notifications, { timeout: 10_000 }).toHaveLength(3);
+    const [removed] = (await cluster.followers()) as [ClusterMember];
+    await removed.server.kill();
+    await (await cluster.leader()).client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: removed.id });
+    await expect(removed.server.restart()).rejects.toThrow('permanently removed');
+    expect(await removed.server.exited()).toBe(0);
+    await expect.poll(() => notifications, { timeout: 10_000 }).toHaveLength(4);
+  },
+);

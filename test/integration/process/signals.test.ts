@@ -79,7 +79,7 @@ function makeHangingObject(backup: string, name: ObjectName): void {
   execFileSync('mkfifo', [path]);
 }
 
-describe('a signal stops a member gracefully and promptly', () => {
+describe('a signal makes a member exit with code 0 within 5 s', () => {
   test.each(SIGNALS)('%s, just as the member becomes ready', { timeout: 60_000 }, async (signal) => {
     const run = await start(`serving-${signal}`, false);
     await expect.poll(() => run.log, { timeout: 30_000, interval: 1 }).toContain('ready to serve client requests');

@@ -163,7 +163,7 @@ describe.each(RELEASES)('the storage format upgrade from release %s', async (rel
     expect(contentsOf(dataDir)).toEqual(before);
   });
 
-  test('the old release may start between any two steps of the upgrade, and no write is lost', async () => {
+  test('after an interruption at any step, the old release either runs or refuses to start, and the next upgrade loses no write', async () => {
     const guarded: boolean[] = [];
     for (const dataDir of await interruptedUpgrades(original)) {
       const isGuarded = hasFormatGuard(files, snapOf(dataDir));
@@ -214,7 +214,7 @@ describe.each(RELEASES)('the storage format upgrade from release %s', async (rel
     },
   );
 
-  test('read-only commands work before and during the upgrade, and change nothing', async () => {
+  test('`inspect` reads a directory before the upgrade and after an interrupted one, predicts the upgrade, and changes nothing', async () => {
     const states = await interruptedUpgrades(original);
     for (const dataDir of [original, ...states.filter((each) => files.exists(join(snapOf(each), UPGRADE_FILE)))]) {
       const before = contentsOf(dataDir);
@@ -225,7 +225,7 @@ describe.each(RELEASES)('the storage format upgrade from release %s', async (rel
     }
   });
 
-  test('a damaged row is refused, and the directory is unchanged', async () => {
+  test('a damaged row in the old database makes the start fail, and the directory is unchanged', async () => {
     const dataDir = copyOf(original);
     const path = join(snapOf(dataDir), FORMAT_1_FILE);
     const [intact, damaged] = [2, 1].map((main) => Buffer.from(encodeRevision(main, 0)).toString('latin1'));

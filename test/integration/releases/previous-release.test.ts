@@ -181,7 +181,7 @@ describe.skipIf(missing !== undefined)('three members of the previous release', 
 });
 
 test.skipIf(olderMissing !== undefined)(
-  'a member of 0.2.0 that is upgraded while it rejoins completes the rejoin',
+  'a member of 0.2.0 that is upgraded while it rejoins after a disk loss completes the rejoin, and no write is lost',
   async () => {
     const quorate = await releasedQuorate('0.2.0');
     const cluster = await TestCluster.start(THREE, [], { quorate, readyTimeoutMs: SOON.timeout });

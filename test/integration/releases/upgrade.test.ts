@@ -107,7 +107,7 @@ describe.skipIf(missing !== undefined)('three members of 0.1.0', () => {
     return Promise.all(cluster.members.map(async ({ server }) => (await fetch(`${server.clientUrl}/version`)).json()));
   }
 
-  test('can be rolled back as long as one member is not yet upgraded', async () => {
+  test('keep cluster version 3.6 while only two are upgraded, so that one can be rolled back with `to-etcd` under writes', async () => {
     const old = { etcdserver: '3.6.12', etcdcluster: '3.6.0', storage: '3.6.0' };
     const young = { etcdserver: '3.7.4', etcdcluster: '3.6.0', storage: '3.6.0' };
     await expect.poll(versions, DECIDED).toEqual([old, old, old]);
@@ -181,20 +181,24 @@ describe.skipIf(missing !== undefined)('three members of 0.2.0', () => {
 describe.skipIf(!hasEtcd)('three members of the current version', () => {
   afterAll(stopCluster);
 
-  test('are replaced by etcd in place, also after a snapshot from the leader', { timeout: 180_000 }, async () => {
-    await startCluster(quorateCommand(), etcdIsAtLeast('3.6') ? currentFlags(SHORT_LOG) : SHORT_LOG);
-    const [first, second] = cluster.members as [ClusterMember, ClusterMember];
-    await downgradeTo(
-      etcdSeries(),
-      first.client,
-      cluster.members.map(({ server }) => server.clientUrl),
-    );
-    await sendSnapshot(second, first);
-    for (const member of cluster.members) {
-      await rollBack(member, etcdCommand());
-      expect((await member.client.status()).header.member_id).toBe(member.id);
-      await expectUnharmed();
-    }
-    await expectNothingLost();
-  });
+  test(
+    'are downgraded and replaced by etcd in place under writes without loss, including one that had installed a Raft snapshot',
+    { timeout: 180_000 },
+    async () => {
+      await startCluster(quorateCommand(), etcdIsAtLeast('3.6') ? currentFlags(SHORT_LOG) : SHORT_LOG);
+      const [first, second] = cluster.members as [ClusterMember, ClusterMember];
+      await downgradeTo(
+        etcdSeries(),
+        first.client,
+        cluster.members.map(({ server }) => server.clientUrl),
+      );
+      await sendSnapshot(second, first);
+      for (const member of cluster.members) {
+        await rollBack(member, etcdCommand());
+        expect((await member.client.status()).header.member_id).toBe(member.id);
+        await expectUnharmed();
+      }
+      await expectNothingLost();
+    },
+  );
 });

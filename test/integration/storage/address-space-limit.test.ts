@@ -31,14 +31,14 @@ function limit({ pid }: ServerProcess, freeMib: number): void {
 }
 
 describe.skipIf(!hasPrlimit)('with a low address space limit (ulimit -v)', { timeout: 60_000 }, () => {
-  test('worker threads start in less address space than V8 reserves by default', async () => {
+  test('reader and password threads still start with 480 MiB to spare', async () => {
     const server = await limitedServer(480);
     await readManyKeys(server.clientUrl);
     await addUser(server.clientUrl);
     expect(server.logTail()).not.toContain('no thread can read');
   });
 
-  test('reads fall back to the main thread, and password hashing and defragmentation still work', async () => {
+  test('with 300 MiB to spare, reads fall back to the main thread, and password hashing and defragmentation still work', async () => {
     const server = await limitedServer(300);
     await readManyKeys(server.clientUrl);
     expect(server.logTail()).toContain('raise the limit');
@@ -47,7 +47,7 @@ describe.skipIf(!hasPrlimit)('with a low address space limit (ulimit -v)', { tim
     await readManyKeys(server.clientUrl);
   });
 
-  test('a password that no thread can hash fails with the reason, and works once the limit is raised', async () => {
+  test('with 100 MiB to spare, UserAdd fails with "cannot start a worker thread", and works once the limit is raised', async () => {
     const server = await limitedServer(100);
     await expect(addUser(server.clientUrl)).rejects.toThrow('cannot start a worker thread');
     limit(server, 300);

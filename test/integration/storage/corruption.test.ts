@@ -45,30 +45,33 @@ describe('a database that was altered offline', () => {
 
   const alarms = async ({ client }: ClusterMember): Promise<unknown> => (await client.alarm({})).alarms;
 
-  test.skipIf(!available)('fails the initial corruption check, in any mix of etcd and quorate members', async () => {
-    const [etcd, first, second] = (await start(
-      ['etcd', 'quorate', 'quorate'],
-      ['--experimental-initial-corrupt-check=true', '--snapshot-count=10'],
-    )) as [ClusterMember, ClusterMember, ClusterMember];
-    // At that point of its start, etcd knows its peers only from a snapshot.
-    for (let i = 0; i < 20; i++) await second.client.put({ key: `filler ${i}`, value: 'x' });
-    await sleep(FLUSHED_MS);
-    await first.server.kill();
-    await first.server.restart();
-    expect(first.server.logTail()).toContain('initial corruption check passed');
-    for (const member of [first, etcd]) {
-      await alterStopped(member);
-      await expect(member.server.restart()).rejects.toThrow('found data inconsistency with peers');
-      await alterStopped(member, WRONG, RIGHT);
-      await member.server.restart();
-    }
-    await cluster.leader();
-    await second.client.put({ key: 'all', value: 'well' });
-    expect(new Set(await cluster.hashes()).size).toBe(1);
-  });
+  test.skipIf(!available)(
+    'fails the initial corruption check on a quorate member and on an etcd member of a mixed cluster',
+    async () => {
+      const [etcd, first, second] = (await start(
+        ['etcd', 'quorate', 'quorate'],
+        ['--experimental-initial-corrupt-check=true', '--snapshot-count=10'],
+      )) as [ClusterMember, ClusterMember, ClusterMember];
+      // At that point of its start, etcd knows its peers only from a snapshot.
+      for (let i = 0; i < 20; i++) await second.client.put({ key: `filler ${i}`, value: 'x' });
+      await sleep(FLUSHED_MS);
+      await first.server.kill();
+      await first.server.restart();
+      expect(first.server.logTail()).toContain('initial corruption check passed');
+      for (const member of [first, etcd]) {
+        await alterStopped(member);
+        await expect(member.server.restart()).rejects.toThrow('found data inconsistency with peers');
+        await alterStopped(member, WRONG, RIGHT);
+        await member.server.restart();
+      }
+      await cluster.leader();
+      await second.client.put({ key: 'all', value: 'well' });
+      expect(new Set(await cluster.hashes()).size).toBe(1);
+    },
+  );
 
   test.skipIf(!available)(
-    'is detected across etcd and quorate by the leader, and writes fail until the alarm is disarmed',
+    'raises CORRUPT in the periodic check of a leader of the other kind, and writes fail until it is reverted and disarmed',
     async () => {
       const [etcd, ours, third] = (await start(
         ['etcd', 'quorate', 'quorate'],

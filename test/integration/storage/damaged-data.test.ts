@@ -113,7 +113,7 @@ describe('a cluster member with damaged files', () => {
     await expectAgreement(cluster);
   });
 
-  test('discards its log to get a snapshot from an etcd leader', async ({ skip }) => {
+  test('repairs a damaged value from an etcd leader when its own WAL cannot rebuild the database', async ({ skip }) => {
     if (etcdBinDir() === undefined) skip(NO_ETCD);
     const cluster = await startFilled(['etcd', 'etcd'], false, ['--snapshot-count=100']);
     const leader = await cluster.leader();
@@ -132,7 +132,7 @@ describe('a cluster member with damaged files', () => {
     await expectAgreement(cluster);
   });
 
-  test('does not send a damaged file to a lagging member, and a compaction keeps the quorum', async () => {
+  test('as leader, repairs itself from a peer, and a follower that needs a snapshot receives intact data', async () => {
     const certificates = new CertificateFolder();
     onTestFinished(() => certificates.remove());
     const authority = await certificates.authority('ca');
@@ -162,7 +162,7 @@ describe('a cluster member with damaged files', () => {
     await expectAgreement(cluster);
   });
 
-  test('has an empty database while it waits for the leader, which no offline command mistakes for its state', async () => {
+  test("if killed while it waits for the leader's data, is refused by `snapshot save`, and --salvage saves all but the damaged key", async () => {
     const cluster = await startFilled(THREE, true);
     const [{ server }] = (await cluster.followers()) as [ClusterMember];
     for (let at = 0; at < 50; at++) await (await cluster.leader()).client.put({ key: '/later', value: 'x' });
@@ -186,7 +186,7 @@ describe('a cluster member with damaged files', () => {
     expect(await restoredRows(save.at(-1) as string)).toEqual(ALL_ROWS.toSpliced(DAMAGED, 1));
   });
 
-  test('gets the entries that its WAL has lost from a new leader', async () => {
+  test('recovers from the leader the acknowledged entries that a zeroed WAL block destroyed', async () => {
     const cluster = await startFilled(THREE, false);
     const [victim] = (await cluster.followers()) as [ClusterMember];
     await loseUnflushedEntries(victim);
@@ -271,7 +271,9 @@ describe('a single member with damaged files', () => {
     },
   );
 
-  test('repairs an unreadable disk block at the start that follows its crash', async ({ skip }) => {
+  test('crashes on reading a database block that returns EIO, and repairs itself from its WAL at the next start', async ({
+    skip,
+  }) => {
     const unavailable = faultyDisksUnavailable();
     if (unavailable !== undefined) skip(unavailable);
     const sectors = new FaultyDisks();
@@ -326,7 +328,7 @@ describe('a single member with damaged files', () => {
     ).toHaveLength(1);
   });
 
-  test('refuses to start without a repair source, and --salvage saves all but the damaged key', async () => {
+  test('without a repair source, exits on reading a damaged value and refuses to restart; --salvage saves all other keys', async () => {
     const { server, client } = await startSingle(true);
     await terminate(server);
     expect(await quorateOutput('verify', server.dataDir)).toContain('intact');
@@ -365,7 +367,7 @@ describe('a single member with damaged files', () => {
     expect(error).toContain('the WAL');
   });
 
-  test('refuses to drop acknowledged entries behind zeros in its WAL', async () => {
+  test('refuses to start if a zeroed WAL block precedes acknowledged entries that its database lacks', async () => {
     const member = await startSingle(false);
     await loseUnflushedEntries(member);
     await expect(member.server.restart()).rejects.toThrow(/is corrupt at offset \d+: .*snapshot save/);
@@ -385,7 +387,7 @@ describe('a single member with damaged files', () => {
     expect(await restoredRows(file)).toEqual([...ALL_ROWS, [keyOf(KEYS), valueOf(KEYS)]]);
   });
 
-  test('backs off and advises a new disk when damage recurs', async () => {
+  test('repairs a damaged index three times in a row, and advises replacing the disk only the third time', async () => {
     const member = await startSingle(false);
     for (const round of [1, 2, 3]) {
       await terminate(member.server);

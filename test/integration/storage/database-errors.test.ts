@@ -43,7 +43,7 @@ async function expectValue(client: RawClient): Promise<void> {
 }
 
 test.each(['quota', 'broken'] as const)(
-  'a failed database write (%s) is retried, and the error never reaches LMDB',
+  'a failed database write (%s) is logged and retried until the disk recovers, without an LMDB error or a lost value',
   async (fault) => {
     const { server, client } = await start(fault);
     const logs = (text: string) => expect.poll(() => server.logTail(), { timeout: 20_000 }).toContain(text);

@@ -167,7 +167,7 @@ function mountThin(at: string): string | undefined {
 }
 
 it(
-  "if a thin-provisioned volume's pool runs out, the process waits, and continues when blocks are available",
+  'if the thin pool under the database runs out, puts fail with NOSPACE, and resume without loss once it grows and is disarmed',
   { timeout: 180_000 },
   async (context) => {
     const thin = mkdtempSync(join(tmpdir(), 'thin-'));

@@ -100,7 +100,7 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
   });
 
   it.concurrent(
-    'when a follower’s and a learner’s disks hang, their waiting clients fail over, and SIGTERM works',
+    'when a follower’s and a learner’s disks hang, both refuse requests, a lock waiter gets 503, and SIGTERM stops the learner',
     async (context) => {
       const { expect } = context;
       const { cluster, disks } = await start(context, 3, ['--strict-reconfig-check=false']);
@@ -136,23 +136,26 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
     },
   );
 
-  it.concurrent('when a single member’s disk hangs, requests and watches wait instead of failing', async (context) => {
-    const { expect } = context;
-    const { cluster, disks } = await start(context, 1);
-    const member = await cluster.leader();
-    const { stream } = await openWatch(member.client, { key: 'k' });
-    // The first write after an idle time must not make a blocking call either.
-    await sleep(IDLE_MS);
-    const thaw = disks.inject(member.name, 'hung');
-    const put = member.client.put({ key: 'k', value: 'v' }, { timeoutMs: 20_000 });
-    await until('not ready', async () => (await probe(member, '/readyz')) === 503);
-    expect(await probe(member, '/livez')).toBe(200);
-    expect((await member.client.range({ key: 'k' })).kvs).toEqual([]);
-    thaw();
-    await put;
-    expect((await stream.next()).events).toHaveLength(1);
-    await expectRecovery(expect, member);
-  });
+  it.concurrent(
+    'when the disk of a one-member cluster hangs, /readyz fails, reads succeed, and a put and a watch wait until it recovers',
+    async (context) => {
+      const { expect } = context;
+      const { cluster, disks } = await start(context, 1);
+      const member = await cluster.leader();
+      const { stream } = await openWatch(member.client, { key: 'k' });
+      // The first write after an idle time must not make a blocking call either.
+      await sleep(IDLE_MS);
+      const thaw = disks.inject(member.name, 'hung');
+      const put = member.client.put({ key: 'k', value: 'v' }, { timeoutMs: 20_000 });
+      await until('not ready', async () => (await probe(member, '/readyz')) === 503);
+      expect(await probe(member, '/livez')).toBe(200);
+      expect((await member.client.range({ key: 'k' })).kvs).toEqual([]);
+      thaw();
+      await put;
+      expect((await stream.next()).events).toHaveLength(1);
+      await expectRecovery(expect, member);
+    },
+  );
 
   it.concurrent('when every member’s disk hangs, the leader does not change', async (context) => {
     const { cluster, disks } = await start(context, 3);

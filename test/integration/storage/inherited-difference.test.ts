@@ -66,7 +66,7 @@ function put({ client }: ClusterMember, value = ''): Promise<unknown> {
 
 const keptPath = ({ server }: ClusterMember): string => join(server.dataDir, 'member/snap/kept-1.mdb');
 
-test("a member that started with an extra key is not repaired by majority, even on the previous release, and keeps its database beside a leader's snapshot", async ({
+test('a member restored with a key that its peers lack is not repaired by majority, and keeps a copy when a Raft snapshot replaces it', async ({
   skip,
 }) => {
   const missing = etcdBinDir() === undefined ? NO_ETCD : await releaseMissing(PREVIOUS);

@@ -97,7 +97,7 @@ describe('read errors', () => {
   });
 });
 
-test('members that an earlier release left waiting for each other resume with their own databases', async () => {
+test("three members that all set an intact database aside after EIO and await a peer's copy resume with their own databases", async () => {
   const cluster = await startFilled(THREE, true);
   await Promise.all(cluster.members.map(({ server }) => terminate(server)));
   for (const { server } of cluster.members) {
@@ -146,7 +146,7 @@ test('a running member whose WAL file is truncated keeps its log and its vote, e
   expect(replacedFiles(victim)).toEqual([expect.stringMatching(/\.wal\.damaged$/)]);
 });
 
-test('a stop that is requested while a member waits for its peers is not recorded as an abnormal exit', async () => {
+test('SIGTERM while a starting member waits for its peers removes the member/running marker, as a clean exit does', async () => {
   const { members } = await startFilled(THREE.slice(0, 2), false);
   await Promise.all(members.map(({ server }) => terminate(server)));
   const [{ server }] = members as [ClusterMember];
@@ -179,7 +179,7 @@ test('with --auto-repair=false, a member reports damage and exits', async () => 
   expect(readFileSync(databasePath(server.dataDir)).equals(before)).toBe(true);
 });
 
-test("a restart for a repair reuses the configuration file's contents from the original start", async () => {
+test('an in-process restart for a repair ignores changes made to --config-file since the original start', async () => {
   const member = await startSingle(false);
   const { server, name } = member;
   const [file, url] = [join(temporaryDir(), 'config.yaml'), `http://${server.endpoint}`];
@@ -194,7 +194,7 @@ test("a restart for a repair reuses the configuration file's contents from the o
   expect(server.pid).toBe(pid);
 });
 
-test('a restart for a repair keeps a key that was read from a pipe, and a log output that is a file descriptor', async () => {
+test('an in-process restart for a repair succeeds with a backup key read from a pipe, and keeps logging to /dev/fd/4', async () => {
   const dir = temporaryDir();
   const log = join(dir, 'log');
   const { file, args } = quorateCommand();

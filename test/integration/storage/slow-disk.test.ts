@@ -20,41 +20,50 @@ const HALF_SYNC_MS = 250;
 const unavailable = faultyDisksUnavailable();
 if (unavailable !== undefined) console.info(`skipped: faulty disks: ${unavailable}`);
 
-describe.skipIf(unavailable !== undefined)('clients do not wait for a single slow disk', () => {
-  withBundleForFile();
+describe.skipIf(unavailable !== undefined)(
+  "with 500 ms syncs on one of three members, its clients' median latency stays low and it reports the slow disk",
+  () => {
+    withBundleForFile();
 
-  it.each(['leader', 'follower'])('on the %s, at 1,000 writes per second', { timeout: 90_000 }, async (role) => {
-    const [disks, backup] = [new FaultyDisks(), await BackupDestination.make()];
-    onTestFinished(() => disks.remove());
-    onTestFinished(() => backup.remove());
-    const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], [`--backup-to=${backup.url}`], {
-      quorate: disks.command,
-      prepare: ({ name }) => Promise.resolve(disks.dataDir(name)),
-    });
-    onTestFinished(() => cluster.stop());
-    const slow = role === 'leader' ? await cluster.leader() : ((await cluster.followers())[0] as ClusterMember);
-    const { client } = slow;
-    await backup.untilHolds((await client.put({ key: 'before', value: '' })).header.revision);
-    const { raftTerm } = await client.status();
+    it.each(['leader', 'follower'])(
+      'on the %s, at up to 1,000 writes per second',
+      { timeout: 90_000 },
+      async (role) => {
+        const [disks, backup] = [new FaultyDisks(), await BackupDestination.make()];
+        onTestFinished(() => disks.remove());
+        onTestFinished(() => backup.remove());
+        const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], [`--backup-to=${backup.url}`], {
+          quorate: disks.command,
+          prepare: ({ name }) => Promise.resolve(disks.dataDir(name)),
+        });
+        onTestFinished(() => cluster.stop());
+        const slow = role === 'leader' ? await cluster.leader() : ((await cluster.followers())[0] as ClusterMember);
+        const { client } = slow;
+        await backup.untilHolds((await client.put({ key: 'before', value: '' })).header.revision);
+        const { raftTerm } = await client.status();
 
-    const healthyMs = await measure(client, `healthy ${role}`);
-    disks.inject(slow.name, 'slow');
-    expect(await measure(client, `slow ${role}`)).toBeLessThan(2 * healthyMs + HALF_SYNC_MS);
-    await until('the member reports its disk', async () => {
-      await client.put({ key: 'after', value: '' });
-      return (await reportsSlowDisk(slow)) === 1;
-    });
-    expect(slow.server.logTail(Infinity)).toContain('disk is much slower than its peers');
-    expect(await Promise.all(cluster.members.filter((other) => other !== slow).map(reportsSlowDisk))).toEqual([0, 0]);
-    expect((await examine(slow.server)).disk).toContain(`warning [${slow.name}] syncs much slower than its peers`);
-    expect((await client.status()).raftTerm).toBe(raftTerm);
+        const healthyMs = await measure(client, `healthy ${role}`);
+        disks.inject(slow.name, 'slow');
+        expect(await measure(client, `slow ${role}`)).toBeLessThan(2 * healthyMs + HALF_SYNC_MS);
+        await until('the member reports its disk', async () => {
+          await client.put({ key: 'after', value: '' });
+          return (await reportsSlowDisk(slow)) === 1;
+        });
+        expect(slow.server.logTail(Infinity)).toContain('disk is much slower than its peers');
+        expect(await Promise.all(cluster.members.filter((other) => other !== slow).map(reportsSlowDisk))).toEqual([
+          0, 0,
+        ]);
+        expect((await examine(slow.server)).disk).toContain(`warning [${slow.name}] syncs much slower than its peers`);
+        expect((await client.status()).raftTerm).toBe(raftTerm);
 
-    const { revision } = (await client.put({ key: 'last', value: '' })).header;
-    await backup.untilHolds(revision);
-    const { hash } = await hashOfDirectory(await backup.restore('--exact'));
-    expect(await cluster.hashes()).toEqual([hash, hash, hash]);
-  });
-});
+        const { revision } = (await client.put({ key: 'last', value: '' })).header;
+        await backup.untilHolds(revision);
+        const { hash } = await hashOfDirectory(await backup.restore('--exact'));
+        expect(await cluster.hashes()).toEqual([hash, hash, hash]);
+      },
+    );
+  },
+);
 
 function reportsSlowDisk({ server }: ClusterMember): Promise<number> {
   return sample(server.endpoint, 'quorate_disk_slower_than_peers');
