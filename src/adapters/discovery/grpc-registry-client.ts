@@ -72,6 +72,7 @@ export class GrpcRegistryClient implements RegistryClient {
   #token: string | undefined;
   /** Closing a channel does not end the calls that have begun. */
   readonly #calls = new Set<{ cancel(): void }>();
+  #isClosed = false;
 
   /** Reads the files. Throws DiscoveryError if one cannot be used. */
   constructor(access: RegistryAccess) {
@@ -135,6 +136,7 @@ export class GrpcRegistryClient implements RegistryClient {
   }
 
   close(): void {
+    this.#isClosed = true;
     for (const call of this.#calls) call.cancel();
     for (const client of this.#clients) client.close();
   }
@@ -184,14 +186,14 @@ export class GrpcRegistryClient implements RegistryClient {
 
   /** A refused connection fails immediately. Only an unresponsive endpoint takes the full dial timeout. */
   async #connected(): Promise<void> {
-    const channel = this.#current().getChannel();
     const deadline = Date.now() + this.#access.dialTimeoutMs;
-    for (let state = channel.getConnectivityState(true); ; state = channel.getConnectivityState(true)) {
+    for (;;) {
+      const channel = this.#current().getChannel();
+      const state = channel.getConnectivityState(true);
       if (state === grpc.connectivityState.READY) return;
       if (state === grpc.connectivityState.TRANSIENT_FAILURE) break;
-      const from = state;
       const isOver = await new Promise<boolean>((resolve) => {
-        channel.watchConnectivityState(from, deadline, (error) => resolve(error !== undefined));
+        channel.watchConnectivityState(state, deadline, (error) => resolve(error !== undefined));
       });
       if (isOver) break;
     }
@@ -230,6 +232,8 @@ export class GrpcRegistryClient implements RegistryClient {
   }
 
   #current(): grpc.Client {
+    // grpc-js would connect a closed channel again.
+    if (this.#isClosed) throw new DiscoveryError('the discovery client is closed');
     const client = this.#clients[this.#at];
     if (client === undefined) throw new DiscoveryError('no endpoint of a discovery service');
     return client;
