@@ -1,4 +1,4 @@
-/** Waits that obey an AbortSignal. Each rejects with the signal's reason. */
+/** Waits with a time limit or an AbortSignal. An aborted wait rejects with the signal's reason. */
 import type { Clock } from '#core/ports/clock.ts';
 
 /** Resolves after `ms`. An abort cancels the timer. */
@@ -25,4 +25,15 @@ export function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> 
     signal.addEventListener('abort', abort, { once: true });
     void work.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
   });
+}
+
+/** Resolves to whether `work` has ended within `ms`, and rejects if it fails in that time. Late work goes on. */
+export async function endsWithin(clock: Pick<Clock, 'after'>, ms: number, work: Promise<unknown>): Promise<boolean> {
+  const late = Promise.withResolvers<boolean>();
+  const cancel = clock.after(ms, () => late.resolve(false));
+  try {
+    return await Promise.race([work.then(() => true), late.promise]);
+  } finally {
+    cancel();
+  }
 }

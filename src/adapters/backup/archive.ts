@@ -17,7 +17,7 @@ import type { ObjectStore, OpenStore } from './object-store.ts';
 import { IdleTimeout } from './idle-timeout.ts';
 import { listBackup, nameWithin } from './read-chain.ts';
 import { seal, unseal, type ObjectCodec } from './sealed.ts';
-import { untilAborted } from './until-aborted.ts';
+import { abortable } from '#server/sleep.ts';
 
 /** When its signal is aborted, a method rejects promptly. Work that it has already done is not undone. */
 export interface Archive {
@@ -121,7 +121,7 @@ export class StoreArchive implements Archive {
   ): Promise<T> {
     const idleTimeout = new IdleTimeout(this.#deps.clock, IDLE_TIMEOUT_MS, signal);
     try {
-      const store = await untilAborted(this.#open(), idleTimeout.signal);
+      const store = await abortable(this.#open(), idleTimeout.signal);
       idleTimeout.refresh();
       return await run(store, idleTimeout);
     } finally {

@@ -6,8 +6,8 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { codeOf } from '#core/base/thrown.ts';
 import { ObjectMissing, type ObjectStore, type StoreCall, type StoredObject } from './object-store.ts';
-import { redactUrl } from './redact-url.ts';
-import { untilAborted } from './until-aborted.ts';
+import { redactUrl } from '#core/base/redact-url.ts';
+import { abortable } from '#server/sleep.ts';
 
 const DIR_MODE = 0o700;
 const FILE_MODE = 0o600;
@@ -171,7 +171,7 @@ class FileCallLock {
     signal.throwIfAborted();
     if (this.#isTaken) await this.#acquire(signal);
     this.#isTaken = true;
-    return untilAborted(this.#run(signal, run, undo), signal);
+    return abortable(this.#run(signal, run, undo), signal);
   }
 
   /** Queues a cleanup without awaiting it: behind a hung call, it might never run. */

@@ -1,6 +1,6 @@
 /** Finds the store that a URL names. */
 import type { ObjectStore, OpenStore } from './object-store.ts';
-import { redactUrl } from './redact-url.ts';
+import { redactUrl } from '#core/base/redact-url.ts';
 
 /** Each store's module is loaded on first use. */
 const KINDS: Readonly<Record<string, (url: URL) => Promise<OpenStore>>> = {

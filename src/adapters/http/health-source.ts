@@ -1,6 +1,7 @@
 /** The server state that the health endpoints read, and the metrics that they record. */
 
 import type { Clock } from '#core/ports/clock.ts';
+import { endsWithin } from '#server/sleep.ts';
 
 export interface HealthSource {
   /** Names of the active alarms of all members, such as NOSPACE or CORRUPT. */
@@ -24,13 +25,5 @@ export const noHealthMetrics: HealthMetrics = { health: () => {}, check: () => {
 
 /** Settles like `work`, or rejects after `timeoutMs` with the same text as etcd. */
 export async function withTimeout(clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<void> {
-  let cancel: (() => void) | undefined;
-  const timeout = new Promise<never>((_resolve, reject) => {
-    cancel = clock.after(timeoutMs, () => reject(new Error('context deadline exceeded')));
-  });
-  try {
-    await Promise.race([work, timeout]);
-  } finally {
-    cancel?.();
-  }
+  if (!(await endsWithin(clock, timeoutMs, work))) throw new Error('context deadline exceeded');
 }

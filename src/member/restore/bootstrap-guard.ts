@@ -4,7 +4,7 @@
  */
 import { lastRestorePoint, type Generation } from '#adapters/backup/catalog.ts';
 import { hasClusterTag } from '#adapters/backup/lineage.ts';
-import { redactUrl } from '#adapters/backup/redact-url.ts';
+import { redactUrl } from '#core/base/redact-url.ts';
 import { stateText } from '#adapters/backup/shadowing.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { PlannedCluster } from '../bootstrap/planned-cluster.ts';

@@ -3,7 +3,7 @@ import type { Generation } from '#adapters/backup/catalog.ts';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { IdleTimeout } from '#adapters/backup/idle-timeout.ts';
 import { listBackup } from '#adapters/backup/read-chain.ts';
-import { untilAborted } from '#adapters/backup/until-aborted.ts';
+import { abortable } from '#server/sleep.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 
 export async function listWithin(
@@ -24,7 +24,7 @@ export async function listWithin(
     }
   };
   try {
-    return await untilAborted(list(), signal);
+    return await abortable(list(), signal);
   } finally {
     timeout.end();
   }

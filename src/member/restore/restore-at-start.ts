@@ -6,7 +6,7 @@ import type { Generation } from '#adapters/backup/catalog.ts';
 import { keyId, parseBackupKey, type BackupKey } from '#adapters/backup/key.ts';
 import { supersede } from '#adapters/backup/lineage.ts';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
-import { redactUrl } from '#adapters/backup/redact-url.ts';
+import { redactUrl } from '#core/base/redact-url.ts';
 import { findShadowing, shadowingText } from '#adapters/backup/shadowing.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { IncompleteBackup, restoreBackup, type RestoreBackupOptions, type Restored } from './restore-backup.ts';

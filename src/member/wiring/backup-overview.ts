@@ -1,6 +1,6 @@
 /** The dashboard's summary of the backup. */
 import { latestChain, newestChain, type Generation } from '#adapters/backup/catalog.ts';
-import { untilAborted } from '#adapters/backup/until-aborted.ts';
+import { abortable } from '#server/sleep.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { BackupsView } from '../../ui/cluster-view.ts';
@@ -58,7 +58,7 @@ export class BackupOverview {
       this.#isListing = false;
     });
     try {
-      this.#latest = viewOf(await untilAborted(listing, signal));
+      this.#latest = viewOf(await abortable(listing, signal));
     } catch (error) {
       if (this.#closing.signal.aborted) return;
       this.#latest = { ...this.#latest, isUnreadable: true };

@@ -7,7 +7,7 @@
  */
 import type { Generation } from '#adapters/backup/catalog.ts';
 import { findConflict, supersede, type Conflict, type LocalHistory } from '#adapters/backup/lineage.ts';
-import { redactUrl } from '#adapters/backup/redact-url.ts';
+import { redactUrl } from '#core/base/redact-url.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { RestoreFromConfig } from '#adapters/config/backup-config.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';

@@ -13,6 +13,7 @@ import { messageOf } from '#core/base/thrown.ts';
 import type { Member } from '#core/membership/member.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import { BOOTSTRAP_TERM } from '../raft/bootstrap.ts';
+import { endsWithin } from '../sleep.ts';
 import { type KnownMembers, newest, votersAmong } from './known-members.ts';
 import type { MemberProgress, PeerCalls, PeerMembers } from './peer-transport.ts';
 import type { StreamQueries } from './stream-queries.ts';
@@ -65,7 +66,7 @@ export class DataLossCheck {
   /** Queries the peers once. `others` maps the IDs of the known peers to their URLs. */
   async poll(others: ReadonlyMap<bigint, readonly string[]>): Promise<Finding> {
     const responses = new Map<bigint, KnownMembers>();
-    const isComplete = await inTime(this.#queryAll(others, responses), this.#timeoutMs, this.#deps.clock);
+    const isComplete = await endsWithin(this.#deps.clock, this.#timeoutMs, this.#queryAll(others, responses));
     if (!isComplete) this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MS_MAX);
     const silent = [...others.keys()].filter((id) => !responses.has(id));
     for (const [id, response] of this.#deps.streams?.poll(silent) ?? []) responses.set(id, response);
@@ -129,16 +130,6 @@ export class DataLossCheck {
     // A learner counts as a voter: the peers that respond may have missed its promotion.
     return lists.map((members) => members.filter(({ id, isLearner }) => !isLearner || id === memberId));
   }
-}
-
-async function inTime(work: Promise<void>, timeoutMs: number, clock: Clock): Promise<boolean> {
-  let cancel = (): void => {};
-  const late = new Promise<boolean>((resolve) => {
-    cancel = clock.after(timeoutMs, () => resolve(false));
-  });
-  const isComplete = await Promise.race([work.then(() => true), late]);
-  cancel();
-  return isComplete;
 }
 
 /** Whether every quorum of `voters` contains a voter that `matches`. */

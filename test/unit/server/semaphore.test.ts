@@ -25,3 +25,13 @@ test('runs a limited number of tasks at a time, in order, and frees the slot of 
   expect((await results).map(({ status }) => status === 'fulfilled')).toEqual([true, false, true, true, true]);
   expect(await semaphore.run(() => Promise.resolve('again'))).toBe('again');
 });
+
+test('a waiter that aborts gets no slot, and the next waiter does', async () => {
+  const semaphore = new Semaphore(1);
+  const leaving = new AbortController();
+  expect([semaphore.tryAcquire(), semaphore.tryAcquire()]).toEqual([true, false]);
+  const waiters = [semaphore.acquire(leaving.signal), semaphore.acquire()];
+  leaving.abort();
+  semaphore.release();
+  expect([await Promise.all(waiters), semaphore.tryAcquire()]).toEqual([[false, true], false]);
+});

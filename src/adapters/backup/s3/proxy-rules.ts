@@ -1,6 +1,6 @@
 /** Chooses the proxy for a request from HTTP_PROXY, HTTPS_PROXY and NO_PROXY. Lower-case names take precedence, as in the AWS CLI. */
 import { BlockList, isIP } from 'node:net';
-import { redactUrl } from '../redact-url.ts';
+import { redactUrl } from '#core/base/redact-url.ts';
 
 export interface Destination {
   /** A name or an IP address, without brackets. */

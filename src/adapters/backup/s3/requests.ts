@@ -2,7 +2,7 @@
 import type { S3Client } from '@aws-sdk/client-s3';
 import { ATTEMPTS } from './client.ts';
 import type { S3Settings } from './settings.ts';
-import { untilAborted } from '../until-aborted.ts';
+import { abortable } from '#server/sleep.ts';
 
 /** Slowest tolerated upload rate: 256 kB/s. */
 const BYTES_PER_MS = 256;
@@ -80,7 +80,7 @@ export class S3Requests {
     const abortSignal = isStream ? signal : AbortSignal.any([signal, deadline]);
     try {
       // The SDK ignores the signal during its retry backoff.
-      return await untilAborted(run(this.#client, { abortSignal, requestTimeout }), abortSignal);
+      return await abortable(run(this.#client, { abortSignal, requestTimeout }), abortSignal);
     } catch (error) {
       signal.throwIfAborted();
       throw new S3Error(this.urlOf(name), error);
@@ -100,7 +100,7 @@ export class S3Requests {
 
   async close(): Promise<void> {
     if (this.#clearing.size > 0) {
-      await untilAborted(Promise.all(this.#clearing), AbortSignal.timeout(CLOSE_MS)).catch(() => {});
+      await abortable(Promise.all(this.#clearing), AbortSignal.timeout(CLOSE_MS)).catch(() => {});
     }
     this.#client.destroy();
   }

@@ -1,5 +1,5 @@
 /** Reads a bucket's settings from its URL and from the standard AWS environment variables. */
-import { redactUrl } from '../redact-url.ts';
+import { redactUrl } from '#core/base/redact-url.ts';
 
 export interface S3Settings {
   readonly bucket: string;

@@ -7,7 +7,7 @@ import { ALL_SERVICES, KVService } from '#core/gen/services.ts';
 import type { MemoryBudget } from '#server/callers/memory-budget.ts';
 import { RequestMemory } from '../request-memory.ts';
 import { goJson, type HttpRequest, type HttpResponse } from '../http-message.ts';
-import { CallSlots } from './call-slots.ts';
+import { Semaphore } from '#server/semaphore.ts';
 import { GatewayCall } from './gateway-call.ts';
 import { GrowingBuffer } from '#server/callers/growing-buffer.ts';
 import { JsonScanner, JsonSyntaxError } from './json-scanner.ts';
@@ -60,13 +60,14 @@ export class JsonGateway {
   /** Longer bodies are refused. */
   readonly bodyBytesMax: number;
   readonly #held: MemoryBudget;
-  readonly #slots: CallSlots;
+  /** --max-concurrent-streams applies to all calls together, because etcd's gateway sends them over one connection. */
+  readonly #slots: Semaphore;
   /** Promise chain that admits one large body per event-loop iteration. */
   #decoded: Promise<void> = Promise.resolve();
 
   /** `callsMax` limits concurrent calls. Further calls wait. */
   constructor(calls: GatewayCalls, held: MemoryBudget, callsMax: number) {
-    this.#slots = new CallSlots(callsMax);
+    this.#slots = new Semaphore(callsMax);
     this.#calls = calls;
     this.#held = held;
     this.#routes = makeRoutes();

@@ -4,7 +4,7 @@ import type { Generation } from '#adapters/backup/catalog.ts';
 import { keyId, readBackupKey, type BackupKey } from '#adapters/backup/key.ts';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
-import { redactUrl } from '#adapters/backup/redact-url.ts';
+import { redactUrl } from '#core/base/redact-url.ts';
 import { shadowingText, type Shadowing } from '#adapters/backup/shadowing.ts';
 import type { Target } from '#adapters/backup/target.ts';
 import { COMMANDS } from '#adapters/config/commands.ts';

@@ -2,7 +2,7 @@
 import { latestChain, newestChain, type Generation } from '#adapters/backup/catalog.ts';
 import { compareWithBackup, type Comparison } from '#adapters/backup/lineage.ts';
 import type { Mark } from '#adapters/backup/names.ts';
-import { redactUrl } from '#adapters/backup/redact-url.ts';
+import { redactUrl } from '#core/base/redact-url.ts';
 import { findShadowing, shadowingText, stateText, type Shadowing } from '#adapters/backup/shadowing.ts';
 import { DataDirectory } from '#member/bootstrap/directory/data-directory.ts';
 import { ALL } from '#member/bootstrap/directory/markers.ts';
