@@ -3,11 +3,15 @@ import '#adapters/platform/debug-signal.ts';
 import '#adapters/platform/end-signals.ts';
 import { setFlagsFromString } from 'node:v8';
 import { versionText } from '#adapters/config/version.ts';
+import { memoryLimitBytes } from '#adapters/platform/memory-limit.ts';
 import { loadProgram } from './load-program.ts';
 import { nodeVersionProblem } from './node-version.ts';
 
 /** Set by scripts/build.ts. */
 declare const PROGRAM_FILE: string;
+
+/** With less memory, V8 keeps its own rule for the growth of the heap. */
+const HEAP_GROWTH_MEMORY_BYTES_MIN = 1024 ** 3;
 
 const problem = nodeVersionProblem(process.versions.node);
 if (problem !== undefined) {
@@ -25,5 +29,11 @@ if (problem !== undefined) {
     setFlagsFromString('--page-promotion-threshold=50');
     // Only V8 13 needs this flag, and later versions complain about it.
     if (process.versions.v8.startsWith('13.')) setFlagsFromString('--no-separate-gc-phases');
+    // Array buffers count towards the heap's limit, but V8 raises the limit only for objects. With large values, full
+    // collections would then run back to back.
+    const hasOwnGrowth = process.execArgv.some((option) => /^--heap[-_]growing[-_]percent/.test(option));
+    if (!hasOwnGrowth && memoryLimitBytes() >= HEAP_GROWTH_MEMORY_BYTES_MIN) {
+      setFlagsFromString('--heap-growing-percent=300');
+    }
   }
 }
