@@ -7,6 +7,10 @@ import type { WalOptions } from './wal-options.ts';
 /** How far ahead of the log's end the file is filled with zeros, and in what steps. */
 const ZERO_AHEAD_BYTES = 2 << 20;
 const ZERO_STEP_BYTES = 256 << 10;
+/** Above this mean size of a write, the zeros would nearly double the device's bytes to save a small part of each sync. */
+const FILL_WRITE_BYTES_MAX = 8 << 10;
+/** The mean covers about this many writes. */
+const MEAN_WRITES = 64;
 const PAGE_BYTES = 4096;
 /** A larger write is split, so that a slow disk shows progress. A multiple of the sector size: a crash leaves whole sectors of zeros. */
 const WRITE_CHUNK_BYTES = 4 << 20;
@@ -18,6 +22,8 @@ const ZEROS = new Uint8Array(ZERO_STEP_BYTES);
  * The file is sparse and has its full length from the start. A sync that must allocate blocks also waits for the file
  * system's journal. To avoid that, the file is filled with zeros ahead of the log's end in the background, so that a
  * sync writes only data. A write never runs concurrently with a fill of the same bytes.
+ *
+ * The fill pauses while writes are large. Recovery does not depend on it, because a hole reads as zeros too.
  */
 export class SegmentFile {
   readonly #file: File;
@@ -35,6 +41,8 @@ export class SegmentFile {
   /** The write or close that waits for the fill in flight. */
   #afterFill: (() => void) | undefined;
   #writing = false;
+  #writes = 0;
+  #meanWriteBytes = 0;
 
   /** `limitBytes`: the file is filled up to this length. */
   constructor(file: File, offset: number, limitBytes: number, options: Pick<WalOptions, 'fillAhead' | 'progress'>) {
@@ -64,6 +72,7 @@ export class SegmentFile {
   /** Starts to fill the next step, unless enough is filled. */
   fillAhead(): void {
     if (!this.#fillAllowed || this.#fillFailed || this.#fillFrom !== undefined || this.#writing) return;
+    if (this.#meanWriteBytes > FILL_WRITE_BYTES_MAX) return;
     const from = Math.max(this.#zeroedTo, Math.ceil(this.#offset / PAGE_BYTES) * PAGE_BYTES);
     const to = Math.min(from + ZERO_STEP_BYTES, this.#limitBytes);
     if (from >= to || to > this.#offset + ZERO_AHEAD_BYTES) return;
@@ -88,6 +97,7 @@ export class SegmentFile {
       this.#writing = false;
       if (error === undefined) {
         this.#offset += bytes.length;
+        this.#meanWriteBytes += (bytes.length - this.#meanWriteBytes) / Math.min(++this.#writes, MEAN_WRITES);
         this.fillAhead();
       }
       done(error);

@@ -35,19 +35,27 @@ function expectOnes(length: number): void {
   expect(bytes.subarray(length).every((byte) => byte === 0)).toBe(true);
 }
 
-test('zero-fills in steps, a limited distance ahead, and never beyond the segment size', () => {
+test('zero-fills in steps, a limited distance ahead', () => {
   const segment = open(100);
   segment.fillAhead();
   loop.runAll();
   const ahead = fs.syncs;
   expect(ahead).toBe(Math.floor(((2 << 20) + 100 - 4096) / STEP));
-  segment.write(ones(STEP), () => {});
+  const writes = 32;
+  for (let i = 0; i < writes; i++) {
+    segment.write(ones(STEP / writes), () => {});
+    loop.runAll();
+  }
+  expect(fs.syncs).toBe(ahead + writes + 1);
+  expectOnes(100 + STEP);
+});
+
+test('never zero-fills beyond the segment size', () => {
+  open(LIMIT - 5000).fillAhead();
   loop.runAll();
-  expect(fs.syncs).toBe(ahead + 2);
-  segment.write(ones(LIMIT - 5000 - STEP), () => {});
-  loop.runAll();
+  expect(fs.syncs).toBe(1);
   expect(fs.bytesOf(PATH).length).toBe(LIMIT);
-  expectOnes(100 + LIMIT - 5000);
+  expectOnes(LIMIT - 5000);
 });
 
 test.each([
@@ -77,7 +85,7 @@ test('any mix of writes and zero-fills leaves exactly the written bytes', () => 
     const segment = open();
     let written = 0;
     for (let i = 0; i < 40; i++) {
-      const bytes = ones(((seed * 7919 + i * 104_729) % 60_000) + 1);
+      const bytes = ones(((seed * 7919 + i * 104_729) % 15_000) + 1);
       segment.write(bytes, () => calls.push('written'));
       for (let tasks = 0; calls.length === 0; tasks++) expect(loop.run() && tasks < 1000).toBe(true);
       calls = [];
