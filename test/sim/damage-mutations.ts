@@ -30,8 +30,8 @@ export const DAMAGE_MUTATIONS: readonly SourceMutation[] = [
   mutation(
     'an image is sent without verification',
     'src/server/peers/snapshot-dispatch.ts',
-    'if (!(await image.isVerified)) {',
-    'if (image.sizeBytes < 0) {',
+    'verifiedChunks(image, clock)',
+    'image.pieces()',
   ),
   mutation(
     'a member that discards its log votes as if it never had one',

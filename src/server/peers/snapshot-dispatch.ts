@@ -10,6 +10,7 @@ import type { Logger } from '#core/ports/logger.ts';
 import { newMessage } from '#core/raft/messages.ts';
 import { REQUESTED_STATE } from './notes.ts';
 import type { LogBarrier } from '../raft/log-barrier.ts';
+import { verifiedChunks } from './verified-chunks.ts';
 import { encodeLegacyStore } from './legacy-store.ts';
 import type { LogFeed } from './log-feed.ts';
 import type { PeerCalls, PeerTransport } from './peer-transport.ts';
@@ -37,6 +38,7 @@ interface PreparedSnapshot {
   readonly snapshot: Snapshot;
   readonly database: DatabaseSnapshot | DatabaseImage;
   readonly isImage: boolean;
+  readonly chunks: () => AsyncIterable<Uint8Array>;
 }
 
 /** Follows one transfer. */
@@ -48,6 +50,8 @@ export class SnapshotDispatch {
   readonly #supplied = new Set<bigint>();
   /** The members whose last supply failed, until their next request. */
   readonly #failedSupplies = new Set<bigint>();
+  /** By member: the verification of the image that it was last sent. */
+  readonly #verifications = new Map<bigint, Promise<boolean>>();
   readonly #stopping = new AbortController();
 
   constructor(deps: SnapshotDispatchDeps) {
@@ -97,14 +101,14 @@ export class SnapshotDispatch {
     try {
       const image = await this.#makeImage(to, feed);
       if (this.#isStopped) return image?.database.close();
-      const { snapshot, database, isImage } = image ?? (await this.#makeCopy(to, feed));
+      const { snapshot, database, isImage, chunks } = image ?? (await this.#makeCopy(to, feed));
       if (this.#isStopped) return database.close();
       const done = (isAccepted: boolean): void => {
         database.close();
         feed.ended(to, isAccepted);
       };
       const { sizeBytes } = database;
-      transport.sendSnapshot({ ...message, snapshot }, { isImage, sizeBytes, chunks: () => database.pieces(), done });
+      transport.sendSnapshot({ ...message, snapshot }, { isImage, sizeBytes, chunks, done });
     } catch (error) {
       logger.error('failed to make a snapshot for a member', { to: to.toString(16), error: String(error) });
       feed.ended(to, false);
@@ -114,18 +118,20 @@ export class SnapshotDispatch {
 
   /** Returns undefined if the member cannot open an image, or if a bbolt copy is preferable. */
   async #makeImage(to: bigint, feed: TransferObserver): Promise<PreparedSnapshot | undefined> {
-    const { images, cluster, calls } = this.#deps;
+    const { images, cluster, calls, clock } = this.#deps;
+    // A transfer can fail long before its verification ends. Waiting for that keeps retries from piling up passes.
+    const previous = this.#verifications.get(to);
+    this.#verifications.delete(to);
+    if (previous !== undefined && !(await previous)) return undefined;
     const urls = cluster.member(to)?.peerURLs ?? [];
     const versions = await calls.versions(urls).catch(() => undefined);
     if (this.#isStopped || versions?.imageForm !== images.form) return undefined;
     const image = await images.open();
     if (image === undefined) return undefined;
     feed.begin(to, image.metadata);
-    if (!(await image.isVerified)) {
-      image.close();
-      return undefined;
-    }
-    return { snapshot: { data: EMPTY, metadata: image.metadata }, database: image, isImage: true };
+    this.#verifications.set(to, image.isVerified);
+    const snapshot = { data: EMPTY, metadata: image.metadata };
+    return { snapshot, database: image, isImage: true, chunks: () => verifiedChunks(image, clock) };
   }
 
   async #makeCopy(to: bigint, feed: TransferObserver): Promise<PreparedSnapshot> {
@@ -141,6 +147,6 @@ export class SnapshotDispatch {
       database.close();
       throw error;
     }
-    return { snapshot: { data, metadata }, database, isImage: false };
+    return { snapshot: { data, metadata }, database, isImage: false, chunks: () => database.pieces() };
   }
 }

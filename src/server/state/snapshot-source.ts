@@ -34,7 +34,7 @@ export interface DatabaseImage {
   /** The log position that the image covers. */
   readonly metadata: SnapshotMetadata;
   readonly sizeBytes: number;
-  /** An image is sent without being read through its checksums. It may be sent only if this resolves to true. */
+  /** An image is sent without being read through its checksums. Its transfer may end only if this resolves to true. */
   readonly isVerified: Promise<boolean>;
   /** Rejects when the image is closed meanwhile. */
   pieces(): AsyncIterable<Uint8Array>;

@@ -168,4 +168,32 @@ describe('SnapshotDispatch', () => {
     await settle();
     expect([state.sent, state.failed, state.closed, state.isStopped]).toEqual([[], [], 1, true]);
   });
+
+  test.each([true, false])(
+    'a retry awaits the previous verification, and sends an image if it passed: %s',
+    async (hasPassed) => {
+      const { clock, state, dispatch, settle } = setUp();
+      const verification = Promise.withResolvers<boolean>();
+      const metadata = { index: 15, term: 2, confState: undefined };
+      state.image = {
+        metadata,
+        sizeBytes: 3,
+        isVerified: verification.promise,
+        pieces: async function* () {},
+        close() {},
+      };
+      state.takes = 'mine';
+      state.opened.resolve();
+      for (let attempt = 0; attempt < 2; attempt++) {
+        dispatch.send(WANTED);
+        clock.advance(1);
+        await settle();
+        expect(state.sent).toHaveLength(1);
+        if (attempt === 0) state.sent[0]?.source.done(false);
+      }
+      verification.resolve(hasPassed);
+      await settle();
+      expect(state.sent.map(({ source }) => source.isImage)).toEqual([true, hasPassed]);
+    },
+  );
 });
