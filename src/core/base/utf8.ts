@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes UTF-8 without TextEncoder and TextDecoder, because levels 0 to 4 use only ECMAScript built-ins.
+ * Encodes and decodes UTF-8 without TextEncoder and TextDecoder, because src/core uses only ECMAScript built-ins.
  * Decoding is strict: overlong forms, surrogates, values above U+10FFFF and truncated sequences are refused.
  */
 

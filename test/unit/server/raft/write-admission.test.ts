@@ -136,7 +136,9 @@ function closedLoop(name: string, writers: number, bytes: number, more: Partial<
   return clientOf(name, 0, bytes, { due: writers, isClosedLoop: true, ...more });
 }
 
-const slowest = ({ latenciesMs }: Client): number => latenciesMs.reduce((a, b) => Math.max(a, b), -Infinity);
+/** Infinite for a client none of whose writes has completed. */
+const slowest = ({ latenciesMs }: Client): number =>
+  latenciesMs.length === 0 ? Infinity : latenciesMs.reduce((a, b) => Math.max(a, b));
 
 describe('WriteAdmission', () => {
   it.each([2, 10])(
@@ -181,7 +183,7 @@ describe('WriteAdmission', () => {
     },
   );
 
-  it("keeps another client's latency low during the first burst of a flood", () => {
+  it("serves a client that joins 400 ms into a flood of 10,000 writers within 50 ms", () => {
     const [member, flood] = [new Member(), closedLoop('pods', 10_000, 100, { applyMs: 0.04 })];
     const leases = clientOf('leases', 0.1, 500, { applyMs: 0.04 });
     member.run(400, flood);
