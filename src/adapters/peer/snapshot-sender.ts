@@ -1,5 +1,4 @@
 /** Sends a snapshot as one POST: the MsgSnap, then the database, streamed with backpressure (etcd-behaviour §9.2). */
-import { freeBytes } from '#core/base/bytes.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { ClientRequest } from 'node:http';
 import type { Message } from '#core/gen/raftpb.ts';
@@ -158,10 +157,7 @@ export class SnapshotSender {
   async #writeChunk(request: ClientRequest, bytes: Uint8Array): Promise<void> {
     const { clock, metrics, timing } = this.#context;
     metrics.peerSentBytes.with(hexId(this.#peer)).inc(bytes.length);
-    const written = (error?: Error | null): void => {
-      if (error === undefined || error === null) freeBytes(bytes);
-    };
-    if (request.write(bytes, written) || request.destroyed) return;
+    if (request.write(bytes) || request.destroyed) return;
     await new Promise<void>((resolve) => {
       const done = (): void => {
         cancel();

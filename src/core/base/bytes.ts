@@ -51,14 +51,6 @@ export function copyBytes(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes);
 }
 
-/**
- * Frees the buffer of `bytes` now, unless `bytes` is only a part of it. Large buffers that are left to the garbage
- * collector trigger full collections. No view of the buffer may be used afterwards.
- */
-export function freeBytes(bytes: Uint8Array): void {
-  if (bytes.length > 0 && bytes.length === bytes.buffer.byteLength) (bytes.buffer as ArrayBuffer).transfer(0);
-}
-
 /** The smallest byte string greater than every one that starts with `prefix`; undefined when there is none (all 0xff). */
 export function prefixEnd(prefix: Uint8Array): Uint8Array | undefined {
   for (let i = prefix.length - 1; i >= 0; i--) {
