@@ -2,6 +2,8 @@
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextIteration } from 'node:timers/promises';
+import { DamagedDataError, isDamage } from '#core/base/damage.ts';
+import { codeOf, messageOf } from '#core/base/thrown.ts';
 import type { DirectoryPaths } from '#core/ports/directory-access.ts';
 import { runWithPauses } from '#core/ports/job.ts';
 import { readApplied } from '#server/state/applied-state.ts';
@@ -53,6 +55,10 @@ export function appliedIndexOf(path: string): number {
   const fd = openSync(path, 'r');
   try {
     return readApplied(new ThreadViews().open(pagesOfFile(fd, readCheckedCommit(fd)))).index;
+  } catch (error) {
+    // As in a verification, pages that were read and cannot be used are damage.
+    if (isDamage(error) || codeOf(error) !== undefined) throw error;
+    throw new DamagedDataError(undefined, messageOf(error), { cause: error });
   } finally {
     closeSync(fd);
   }

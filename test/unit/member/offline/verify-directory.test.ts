@@ -1,0 +1,37 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { isDamage } from '#core/base/damage.ts';
+import { WriteBatch } from '#core/mvcc/backend.ts';
+import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
+import { commit } from '#adapters/storage/bbolt/fill-database.ts';
+import { appliedIndexOf } from '#member/offline/verify-directory.ts';
+import { openSmallDatabase } from '../../../support/databases.ts';
+
+function failureOf(path: string): unknown {
+  try {
+    return appliedIndexOf(path);
+  } catch (error) {
+    return isDamage(error) ? 'damage' : 'other';
+  }
+}
+
+test('appliedIndexOf reports a truncated database as damage after any number of commits, but not a missing one', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'applied-index-'));
+  const [intact, truncated] = [join(dir, 'intact.mdb'), join(dir, 'truncated.mdb')];
+  const database = openSmallDatabase(intact, 20_000);
+  onTestFinished(() => {
+    database.close();
+    rmSync(dir, { recursive: true });
+  });
+  const buffer = new WriteBuffer(database);
+  for (let commits = 1; commits <= 12; commits++) {
+    buffer.put('lease', Uint8Array.of(1), Uint8Array.of(commits));
+    await commit(database, buffer.beginFlush() ?? new WriteBatch());
+    buffer.endFlush();
+    writeFileSync(truncated, readFileSync(intact).subarray(0, 10_000));
+    expect(failureOf(truncated), `after ${commits} commits`).toBe('damage');
+  }
+  expect(failureOf(join(dir, 'missing.mdb'))).toBe('other');
+});
