@@ -2,15 +2,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ETCD_COMPAT_VERSION } from '#adapters/config/version.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
-import { openBackup } from '#member/wiring/backup.ts';
+import { openBackup, type OpenedBackup } from '#member/wiring/backup.ts';
 import type { BootstrapRecord } from '#member/wiring/bootstrap-record.ts';
+import { Scope } from '#server/scope.ts';
 import { findInitialCluster } from '#member/bootstrap/initial-members.ts';
 import { clientLimits } from '#member/frontend/client-limits.ts';
 import { FrontEnd } from '#member/frontend/front-end.ts';
 import { importInThread } from '#member/migrate/import-database.ts';
 import { openReaderThreads } from '#adapters/workers/reader-threads.ts';
 import { openStorageThread } from '#adapters/workers/storage-thread.ts';
-import { threadVerifier } from '#adapters/workers/verify-thread.ts';
+import { threadVerifier, verifyFileInThread } from '#adapters/workers/verify-thread.ts';
 import type { BackupSource } from '#member/bootstrap/repair/repair.ts';
 import { collectIntegrityMetrics } from '#member/wiring/metrics/integrity-metrics.ts';
 import { Listeners } from '#member/frontend/listeners.ts';
@@ -18,7 +19,8 @@ import { LocalMember } from '#member/wiring/local-member.ts';
 import type { DataSources, Platform, RepairOptions } from '#member/bootstrap/member-state.ts';
 import { collectServerMetrics } from '#member/wiring/metrics/metrics.ts';
 import { Monitoring } from '#member/frontend/monitoring.ts';
-import { httpPeerNetwork } from '#member/wiring/peer-network.ts';
+import { FailureReports } from '#member/wiring/failure-reports.ts';
+import { httpPeerNetwork, type PeerNetworkDeps } from '#member/wiring/peer-network.ts';
 import { startSelfChecks } from '#member/wiring/self-checks.ts';
 import type { ConfigFile } from '#member/wiring/start-check.ts';
 import { completeRestore } from '#member/restore/restored-start.ts';
@@ -46,6 +48,8 @@ export type { TransportName } from '#member/frontend/transport-class.ts';
 
 /** How long running calls may take to finish when the server stops. The process must exit within 1.5 s. */
 const STOP_GRACE_MS = 800;
+/** How long a failed start waits for its resources to close, so that a hung disk cannot hide its error. */
+const CLOSE_DEADLINE_MS = 5000;
 
 export interface RunningServer {
   readonly member: LocalMember;
@@ -58,6 +62,10 @@ export interface StartParts {
   readonly logger: RootLogger;
   /** Called at most once, after an unrecoverable failure. The caller must then end the server. */
   readonly onFatal: (what: string, error: Error) => void;
+  /** Exceptions in the member's timers and state machines are reported to onFatal. Default: they reach the process. */
+  readonly catchesExceptions?: boolean | undefined;
+  /** Cancels the start, which then rejects with the signal's reason. It has no effect once the start has resolved. */
+  readonly signal?: AbortSignal | undefined;
   /** Called at most once, when the member has found damaged data. The next start repairs it. Default: onFatal is called. */
   readonly onDamage?: (() => void) | undefined;
   /** For a caller that may end the process without stop(): see RunMark.stopRequested(). */
@@ -75,103 +83,158 @@ export interface StartParts {
   readonly configFile?: ConfigFile | undefined;
 }
 
-/** The close functions of everything that the start has opened so far. */
-type Opened = (() => unknown)[];
-
 /**
  * Resolves when client requests can succeed. If the server cannot start, rejects with a one-line Error and leaves
  * nothing open.
  */
 export async function runServer(config: ServerConfig, deps: StartParts): Promise<RunningServer> {
-  const opened: Opened = [];
+  const { signal } = deps;
+  signal?.throwIfAborted();
+  const scope = new Scope();
+  const cancel = (): void => scope.abort(signal?.reason);
+  signal?.addEventListener('abort', cancel);
   try {
-    return await openServer(config, deps, opened);
+    return await openServer(config, deps, scope);
   } catch (error) {
-    for (const close of opened.reverse()) {
-      // A close that hangs must not keep the error from being reported.
-      await Promise.race([Promise.resolve().then(close), sleep(STOP_GRACE_MS, undefined, { ref: false })]).catch(
-        ignore,
-      );
-    }
-    throw error;
+    const reason: unknown = scope.signal.aborted ? scope.signal.reason : error;
+    await Promise.race([scope.close().catch(() => {}), sleep(CLOSE_DEADLINE_MS, undefined, { ref: false })]);
+    throw reason;
+  } finally {
+    signal?.removeEventListener('abort', cancel);
   }
 }
 
 /** The released name of runServer. The package's `startServer` is the one in public-api.ts. */
 export { runServer as startServer };
 
-function ignore(): void {}
+/** What the member and its front end share. */
+interface Environment extends PeerNetworkDeps {
+  readonly scope: Scope;
+  /** Owns the periodic work that a stop ends first: the self-checks and the bootstrap record. */
+  readonly periodic: Scope;
+  readonly registry: MetricRegistry;
+  readonly failures: FailureReports;
+}
 
-async function openServer(config: ServerConfig, deps: StartParts, opened: Opened): Promise<RunningServer> {
-  const { logger, onFatal } = deps;
+async function openServer(config: ServerConfig, deps: StartParts, scope: Scope): Promise<RunningServer> {
+  const { logger, configFile } = deps;
   logSettings(logger.child('server'), config);
-  const clock = new NodeClock();
+  const failures = new FailureReports(deps.onFatal, deps.catchesExceptions === true);
+  const { onFatal, onUncaught } = failures;
+  const clock = failures.guard(new NodeClock());
   const registry = new MetricRegistry();
   const metrics = createEtcdMetrics(registry);
-  const stopMeasuring = registerProcessMetrics(registry);
-  opened.push(stopMeasuring);
-  const listenerLogger = logger.child('listener');
+  scope.defer(registerProcessMetrics(registry));
   const names = new NameLookup();
-  const tls = await secureEndpoints(config, { clock, logger, lookup: names.lookup });
+  const { lookup } = names;
+  const tls = await secureEndpoints(config, { clock, logger, lookup });
   const { held, refusals } = clientLimits(clock, logger, registry, memoryLimitBytes());
-  const listeners = await Listeners.bind(config, tls.client, listenerLogger, refusals);
-  opened.push(() => listeners.close());
+  const listeners = scope.own(await Listeners.bind(config, tls.client, logger.child('listener'), refusals));
   const transport = await transportClass(deps.transport ?? 'h2');
   const monitoring = new Monitoring({ config, clock, logger, registry, metrics, transport, held, refusals });
-  opened.push(() => monitoring.stop(0));
+  scope.defer(() => monitoring.stop(0));
   listeners.openToProbes(monitoring.sinks);
+
+  const periodic = scope.child();
+  const environment = { scope, periodic, failures, clock, logger, registry, metrics, names, tls: tls.peer, onUncaught };
+  const { member, backup } = await openMember(config, deps, environment);
+
+  const tracer = await callTracer(config, logger);
+  scope.defer(() => tracer?.stop(0));
+  const frontEnd = new FrontEnd({
+    config,
+    member,
+    monitoring,
+    clock,
+    logger,
+    registry,
+    metrics,
+    transport,
+    held,
+    refusals,
+    tracer,
+    tls: tls.client,
+    lookup,
+    listBackup: backup?.list,
+    onFatal,
+  });
+  scope.defer(() => frontEnd.stop(0));
+  collectMemberMetrics(config, registry, metrics, member);
+  monitoring.onSelfCheckRequest = startSelfChecks({
+    scope: periodic,
+    config,
+    configFile,
+    member,
+    backup,
+    clock,
+    logger,
+    registry,
+    metrics,
+    names,
+    tls: tls.peer,
+  });
+  await member.start();
+  frontEnd.usage.start();
+  listeners.openToClients(frontEnd.sinks);
+  logger.info('ready to serve client requests');
+
+  const stop = async (): Promise<void> => {
+    try {
+      await periodic.close();
+      await member.handOver();
+      listeners.close();
+      await Promise.all([frontEnd.stop(STOP_GRACE_MS), monitoring.stop(STOP_GRACE_MS)]);
+      await Promise.all([tracer?.stop(), member.stop()]);
+    } finally {
+      await scope.close();
+    }
+  };
+  let stopped: Promise<void> | undefined;
+  return { member, clientPorts: listeners.clientPorts, stop: () => (stopped ??= stop()) };
+}
+
+/** Opens the member and its backup, and makes the checks that must precede its start. */
+async function openMember(
+  config: ServerConfig,
+  deps: StartParts,
+  environment: Environment,
+): Promise<{ member: LocalMember; backup: OpenedBackup | undefined }> {
+  const { scope, periodic, failures, clock, logger, registry, metrics } = environment;
+  const { onFatal, onUncaught } = failures;
   const platform = nodePlatform();
-  const network = httpPeerNetwork(config, { clock, logger, metrics, names, tls: tls.peer });
-  const staleCheck = await staleDataCheck(config, platform, deps);
-  const backup = await openBackup(config, { clock, logger, registry, staleCheck });
-  const { onRemoved, onDamage, onRunMark } = deps;
-  const callbacks = { onFatal, onRemoved, onDamage, onRunMark };
-  const record = await bootstrapRecord(config, logger);
-  opened.push(() => record?.stop());
+  const network = httpPeerNetwork(config, environment);
+  const staleCheck = await staleDataCheck(config, platform, { logger, onFatal });
+  const backup = await openBackup(config, { scope, clock, logger, registry, staleCheck });
+  const record = await bootstrapRecord(config, logger, periodic.signal);
   const member = await LocalMember.open({
+    scope,
     config,
     platform,
     network,
     clock,
     logger,
     metrics,
-    ...callbacks,
+    onFatal,
+    onUncaught,
+    onRemoved: deps.onRemoved,
+    onDamage: deps.onDamage,
+    onRunMark: (mark) => {
+      failures.runMark = mark;
+      deps.onRunMark?.(mark);
+    },
+    copyVerifier: { verifyFile: verifyFileInThread },
     backup: backup?.makeWriter,
-    ...(await dataSources(config, record, logger)),
     backupSource: backupSource(config),
+    restorer: await restorer(config, logger),
+    askRecord: record && (() => record.initialClusterState()),
+    checkBackup: checkBackup(config, logger),
     findInitialCluster: (startConfig, signal) => findInitialCluster(startConfig, { clock, logger, signal }),
   });
-  opened.push(() => member.stop());
+  failures.flusher = member.flusher;
   await completeRestore(member.state);
-  await staleCheck?.beforeStart(member);
+  await staleCheck?.beforeStart(member, scope.signal);
   await record?.add(member.state);
-  const tracer = await callTracer(config, logger);
-  const shared = { config, member, monitoring, clock, logger, registry, metrics, transport, held, tracer, onFatal };
-  const forClients = { refusals, tls: tls.client, lookup: names.lookup, listBackup: backup?.list };
-  const frontEnd = new FrontEnd({ ...shared, ...forClients });
-  collectMemberMetrics(config, registry, metrics, member);
-  const checks = startSelfChecks({ ...shared, configFile: deps.configFile, backup, names, tls: tls.peer });
-  opened.push(checks.stop);
-  monitoring.onSelfCheckRequest = checks.request;
-  await member.start();
-  frontEnd.usage.start();
-  listeners.openToClients(frontEnd.sinks);
-  logger.info('ready to serve client requests');
-  return {
-    member,
-    clientPorts: listeners.clientPorts,
-    stop: async () => {
-      checks.stop();
-      record?.stop();
-      await member.handOver();
-      listeners.close();
-      await Promise.all([frontEnd.stop(STOP_GRACE_MS), monitoring.stop(STOP_GRACE_MS)]);
-      const untraced = tracer?.stop();
-      await member.stop();
-      await untraced;
-      stopMeasuring();
-    },
-  };
+  return { member, backup };
 }
 
 function collectMemberMetrics(
@@ -180,8 +243,8 @@ function collectMemberMetrics(
   metrics: EtcdMetrics,
   member: LocalMember,
 ): void {
-  const versions = { etcdVersion: ETCD_COMPAT_VERSION, nodeVersion: process.version };
-  collectServerMetrics(registry, metrics, member, { featureGates, ...versions });
+  const labels = { featureGates, etcdVersion: ETCD_COMPAT_VERSION, nodeVersion: process.version };
+  collectServerMetrics(registry, metrics, member, labels);
   collectIntegrityMetrics(registry, member.integrity, member.state.repairs);
 }
 
@@ -189,7 +252,7 @@ function collectMemberMetrics(
 async function staleDataCheck(
   config: ServerConfig,
   { files }: Platform,
-  { logger, onFatal }: StartParts,
+  { logger, onFatal }: Pick<StartParts, 'logger' | 'onFatal'>,
 ): Promise<StaleDataCheck | undefined> {
   if (config.backup === undefined && config.restoreFrom === undefined) return undefined;
   const loaded = await import('#member/wiring/stale-data-check.ts');
@@ -197,22 +260,14 @@ async function staleDataCheck(
 }
 
 /** Loads the Kubernetes client only for a server that uses it. */
-async function bootstrapRecord(config: ServerConfig, logger: RootLogger): Promise<BootstrapRecord | undefined> {
+async function bootstrapRecord(
+  config: ServerConfig,
+  logger: RootLogger,
+  signal: AbortSignal,
+): Promise<BootstrapRecord | undefined> {
   if (config.bootstrapConfigMap === undefined) return undefined;
   const loaded = await import('#member/wiring/bootstrap-record.ts');
-  return loaded.BootstrapRecord.open(config, config.bootstrapConfigMap, logger.child('bootstrap'));
-}
-
-async function dataSources(
-  config: ServerConfig,
-  record: BootstrapRecord | undefined,
-  logger: RootLogger,
-): Promise<DataSources> {
-  return {
-    restorer: await restorer(config, logger),
-    askRecord: record && (() => record.initialClusterState()),
-    checkBackup: checkBackup(config, logger),
-  };
+  return loaded.BootstrapRecord.open(config, config.bootstrapConfigMap, logger.child('bootstrap'), signal);
 }
 
 /** Loads the restore code only with --restore-from. */

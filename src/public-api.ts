@@ -30,7 +30,10 @@ export interface Member {
   readonly name: string;
   /** The client URL: `http://127.0.0.1:<port>`, or `https://` with client TLS. It stays the same across restarts. */
   readonly endpoint: string;
-  /** Stops the member gracefully and keeps its data. If the member had already failed, rejects with that error. */
+  /**
+   * Stops the member gracefully and keeps its data. A start() in progress is cancelled, and rejects. If the member had
+   * already failed, rejects with that error.
+   */
   stop(): Promise<void>;
   /** Restarts the member after stop(). Resolves when it can serve requests; rejects if it is already running. */
   start(): Promise<void>;

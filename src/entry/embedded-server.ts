@@ -3,7 +3,7 @@
  * the environment.
  */
 import { asError } from '#core/base/thrown.ts';
-import { mkdtempSync } from 'node:fs';
+import { existsSync, mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -12,6 +12,7 @@ import { parseCommandLine } from '#adapters/config/command-line.ts';
 import { runServer, type RunningServer } from '../embed.ts';
 import { createLogger } from '#adapters/observability/logger.ts';
 import type * as api from '../public-api.ts';
+import { storedPeerUrls } from './stored-peer-urls.ts';
 
 const HOST = '127.0.0.1';
 /** Another process may take a free port before a member binds it. */
@@ -57,17 +58,29 @@ function warnOfUnknownOptions(options: api.ServerOptions): void {
 /** If it rejects, no member is running. */
 async function startMembers(options: api.ServerOptions, dir: string): Promise<EmbeddedMember[]> {
   const { members: count = 1, port } = options;
+  const dataDirs = Array.from({ length: count }, (_, at) => (count === 1 ? dir : join(dir, nameOf(at, count))));
+  // A sole member needs no particular peer port.
+  const peerUrls = count === 1 ? undefined : storedPeerUrls(dataDirs);
+  const isNewCluster = count > 1 && !dataDirs.some((dataDir) => existsSync(dataDir));
   for (let tries = 1; ; tries++) {
-    const members = makeMembers(options, dir, await freePorts(2 * count));
+    const members = makeMembers(options, dataDirs, peerUrls, await freePorts(2 * count));
     try {
-      await all(members, (member) => member.start());
+      await Promise.all(members.map((member) => member.start()));
       return members;
     } catch (error) {
+      // This also cancels the starts that wait for the failed member.
       await all(members, (member) => member.stop()).catch(() => undefined);
       const isPortTaken = String(error).includes('EADDRINUSE') && port === undefined;
-      if (!isPortTaken || tries === PORT_TRIES) throw error;
+      const mayRetry = count === 1 || peerUrls !== undefined || isNewCluster;
+      if (!isPortTaken || !mayRetry || tries === PORT_TRIES) throw error;
+      // These directories hold only the peer ports of this attempt. No client has learned its endpoints.
+      if (isNewCluster) for (const dataDir of dataDirs) await rm(dataDir, { recursive: true, force: true });
     }
   }
+}
+
+function nameOf(at: number, count: number): string {
+  return count === 1 ? 'default' : `member${at + 1}`;
 }
 
 function serverOf(members: readonly EmbeddedMember[], removeTemporary: () => Promise<void>): api.Server {
@@ -86,20 +99,26 @@ function serverOf(members: readonly EmbeddedMember[], removeTemporary: () => Pro
   };
 }
 
-function makeMembers(options: api.ServerOptions, dir: string, free: readonly number[]): EmbeddedMember[] {
+function makeMembers(
+  options: api.ServerOptions,
+  dataDirs: readonly string[],
+  peerUrls: readonly string[] | undefined,
+  free: readonly number[],
+): EmbeddedMember[] {
   const { members: count = 1, dataDir, port, flags = {} } = options;
   const scheme = 'cert-file' in flags || flags['auto-tls'] === true ? 'https' : 'http';
   const peerScheme = 'peer-cert-file' in flags || flags['peer-auto-tls'] === true ? 'https' : 'http';
-  const addresses = Array.from({ length: count }, (_, at) => ({
-    name: count === 1 ? 'default' : `member${at + 1}`,
+  const addresses = dataDirs.map((dir, at) => ({
+    dir,
+    name: nameOf(at, count),
     client: `${scheme}://${HOST}:${port === undefined ? free[at] : port + at}`,
-    peer: `${peerScheme}://${HOST}:${free[count + at]}`,
+    peer: peerUrls?.[at] ?? `${peerScheme}://${HOST}:${free[count + at]}`,
   }));
   const cluster = addresses.map(({ name, peer }) => `${name}=${peer}`).join(',');
-  return addresses.map(({ name, client, peer }) => {
+  return addresses.map(({ dir, name, client, peer }) => {
     const own: FlagValues = {
       name,
-      'data-dir': count === 1 ? dir : join(dir, name),
+      'data-dir': dir,
       'listen-client-urls': client,
       'advertise-client-urls': client,
       'listen-peer-urls': peer,
@@ -114,13 +133,21 @@ function makeMembers(options: api.ServerOptions, dir: string, free: readonly num
   });
 }
 
+/** One start of a member, until it is stopped. */
+interface Run {
+  readonly server: Promise<RunningServer>;
+  readonly starting: AbortController;
+}
+
 class EmbeddedMember implements api.Member {
   readonly name: string;
   readonly endpoint: string;
   readonly #flags: FlagValues;
   readonly #onLog: ((line: string) => void) | undefined;
   /** Set while the member is starting or serving. */
-  #running: Promise<RunningServer> | undefined;
+  #running: Run | undefined;
+  /** Resolves when every earlier run has released its ports and files. */
+  #closed: Promise<unknown> = Promise.resolve();
   /** The member's fatal error, until stop() has reported it. */
   #failure: Error | undefined;
 
@@ -133,47 +160,61 @@ class EmbeddedMember implements api.Member {
 
   async start(): Promise<void> {
     if (this.#running !== undefined) throw new Error(`${this.name} is already running`);
-    const running = this.#open();
+    const starting = new AbortController();
+    const running = { starting, server: this.#closed.then(() => this.#open(starting)) };
     this.#running = running;
     try {
-      await running;
+      await running.server;
     } catch (error) {
       if (this.#running === running) this.#running = undefined;
+      // start() reports it, so stop() does not.
+      if (this.#failure === error) this.#failure = undefined;
       throw error;
     }
   }
 
   async stop(): Promise<void> {
-    await this.#close();
+    this.#close(new Error(`${this.name} was stopped while it was starting`));
+    await this.#closed;
     const failure = this.#failure;
     this.#failure = undefined;
     if (failure !== undefined) throw failure;
   }
 
-  async #open(): Promise<RunningServer> {
+  #open(starting: AbortController): Promise<RunningServer> {
     const words = Object.entries(this.#flags).map(([name, value]) => `--${name}=${value}`);
     const command = parseCommandLine(words, {}, noFile);
     if (command.kind !== 'run') throw new Error(command.kind === 'error' ? command.line : 'not a server');
     const output = { write: (line: string) => this.#onLog?.(line.trimEnd()), flush: () => undefined };
+    // A run that is closing may still report, and must not end the next one.
+    const end = (reason: Error): void => {
+      if (this.#running?.starting === starting) this.#close(reason);
+    };
     return runServer(command.config, {
       logger: createLogger(command.config.log, output),
-      onFatal: (what, error) => this.#end(new Error(`${this.name}: ${what}: ${error.message}`, { cause: error })),
-      onRemoved: () => this.#end(undefined),
+      signal: starting.signal,
+      catchesExceptions: true,
+      onFatal: (what, error) => {
+        const failure = new Error(`${this.name}: ${what}: ${error.message}`, { cause: error });
+        this.#failure ??= failure;
+        end(failure);
+      },
+      onRemoved: () => end(new Error(`${this.name} was removed from the cluster`)),
     });
   }
 
-  async #close(): Promise<void> {
+  /** Stops the member. If it is still starting, start() rejects with `reason`. */
+  #close(reason: Error): void {
     const running = this.#running;
+    if (running === undefined) return;
     this.#running = undefined;
-    const server = await running?.catch(() => undefined);
-    await server?.stop();
-  }
-
-  #end(failure: Error | undefined): void {
-    this.#failure ??= failure;
-    this.#close().catch((error: unknown) => {
-      this.#failure ??= asError(error);
-    });
+    running.starting.abort(reason);
+    this.#closed = running.server
+      .then(
+        (server) => server.stop(),
+        () => {},
+      )
+      .catch((error: unknown) => (this.#failure ??= asError(error)));
   }
 }
 

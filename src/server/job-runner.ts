@@ -7,6 +7,7 @@ import { etcdError } from '#core/base/etcd-error.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Job } from '#core/ports/job.ts';
 import { SLICE_GROWTH, grownSlice } from '#core/ports/slice-growth.ts';
+import { sleep } from './sleep.ts';
 
 /** How long one slice may block the event loop while no requests are pending. */
 const SLICE_MS = 1;
@@ -98,7 +99,7 @@ export class JobRunner {
 
   /** Waits for one poll interval. For callers that poll their own blocking condition. */
   pause(): Promise<void> {
-    return new Promise((resolve) => void this.#clock.after(BLOCKED_MS, resolve));
+    return sleep(this.#clock, BLOCKED_MS);
   }
 
   get isStopped(): boolean {

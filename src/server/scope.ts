@@ -6,6 +6,7 @@
  */
 
 type Close = () => unknown;
+type Resource = { stop(): unknown } | { close(): unknown } | undefined;
 
 export class Scope {
   readonly #aborter = new AbortController();
@@ -34,10 +35,11 @@ export class Scope {
     this.#closes.add(() => close());
   }
 
-  /** Registers the resource's stop(), or else its close(), and returns the resource. */
-  own<T extends { stop(): unknown } | { close(): unknown } | undefined>(resource: T): T {
-    if (resource !== undefined) this.defer(() => ('stop' in resource ? resource.stop() : resource.close()));
-    return resource;
+  /** Registers each resource's stop(), or else its close(). Returns the first resource. */
+  own<T extends Resource>(first: T, ...more: Resource[]): T {
+    for (const resource of [first, ...more])
+      if (resource !== undefined) this.defer(() => ('stop' in resource ? resource.stop() : resource.close()));
+    return first;
   }
 
   /** A scope that can be closed early. Otherwise it closes at the position in this scope where it was created. */

@@ -14,6 +14,7 @@ import type { Entry } from '#core/gen/raftpb.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { EntryReader } from '#server/raft/durable-log.ts';
+import { sleep } from '#server/sleep.ts';
 import type { Archive, Content } from './archive.ts';
 import { Attempts, type RetryState } from './attempts.ts';
 import type { DamagedObject } from './housekeeping.ts';
@@ -153,6 +154,13 @@ export class BackupWriter {
     await archive.close();
   }
 
+  /** Stops without a last upload. The archive stays open. */
+  abort(): void {
+    this.#isStopped = true;
+    this.#cancelTick();
+    this.#stopping.abort(new Error('the server stops'));
+  }
+
   /** Resolves when stop() has finished writing. Shutdown need not wait for anything that hangs after that. */
   get finished(): Promise<void> {
     return this.#finished.promise;
@@ -170,7 +178,7 @@ export class BackupWriter {
       const isWritten = await this.#attempts.run(log, () => this.#write());
       if (isWritten) await this.#attempts.run(snapshot, () => this.#writeMissingSnapshot());
       // Pause even after a success: a loop of microtasks would starve the timer that ends it.
-      if (!this.#isCaughtUp) await new Promise<void>((resolve) => void clock.after(FINISH_RETRY_MS, resolve));
+      if (!this.#isCaughtUp) await sleep(clock, FINISH_RETRY_MS);
     }
   }
 

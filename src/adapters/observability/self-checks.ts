@@ -49,8 +49,11 @@ export class SelfChecks {
     };
   }
 
+  /** Schedules the check's first run. */
   add<Name extends SelfCheckName>(check: SelfCheck<Name>): void {
-    this.#runners.push(new Runner(check, this.#deps));
+    const runner = new Runner(check, this.#deps);
+    this.#runners.push(runner);
+    runner.start();
   }
 
   /** Makes each check begin a run after this call. */
@@ -84,6 +87,9 @@ class Runner<Name extends SelfCheckName> {
     ages.with(check.name).collect(() => Math.ceil(clock.monotonicMs() - this.#checkedMs) / 1000);
     for (const name of Object.keys(SELF_CHECK_PROBLEMS[check.name]))
       problems.with(check.name, name).collect(() => Number(this.#problems.some((each) => each.name === name)));
+  }
+
+  start(): void {
     this.#arm(FIRST_MS);
   }
 

@@ -11,7 +11,7 @@ import { MemberEndpoints } from './member-endpoints.ts';
 import type { NameLookup } from './name-lookup.ts';
 import { DEFAULT_LIMITS, type PeerContext, type PeerLimits } from './peer-context.ts';
 import { silentPeerMetrics, type PeerMetrics } from './peer-metrics.ts';
-import { PeerServer } from './peer-server.ts';
+import { PeerServer, type PeerServerOptions } from './peer-server.ts';
 import type { PeerTls } from './peer-tls.ts';
 import { Peer } from './peer.ts';
 import { Pipeline } from './pipeline.ts';
@@ -34,6 +34,7 @@ export interface PeerTransportOptions {
   readonly reusePort?: boolean | undefined;
   readonly names?: NameLookup | undefined;
   readonly localAddress?: string | undefined;
+  readonly onUncaught?: PeerServerOptions['onUncaught'];
 }
 
 /** A peer that was added before start(). */
@@ -61,8 +62,8 @@ export class HttpPeerTransport implements PeerTransport, PeerDirectory {
   constructor(options: PeerTransportOptions) {
     this.#options = options;
     this.#self = { ...options.self };
-    const { listenUrls: urls, tls, clock, logger, reusePort } = options;
-    this.#server = new PeerServer({ urls, tls, clock, logger, reusePort });
+    const { listenUrls: urls, tls, clock, logger, reusePort, onUncaught } = options;
+    this.#server = new PeerServer({ urls, tls, clock, logger, reusePort, onUncaught });
   }
 
   /** The port of each TCP listener. */

@@ -31,6 +31,8 @@ export interface PeerServerOptions {
   readonly logger: Logger;
   /** SO_REUSEPORT. */
   readonly reusePort?: boolean | undefined;
+  /** Receives a failed assertion of a route. Default: it is an unhandled rejection. */
+  readonly onUncaught?: ((error: unknown) => void) | undefined;
 }
 
 export class PeerServer {
@@ -57,12 +59,9 @@ export class PeerServer {
     this.#http = http.createServer(
       { ...timeouts, connectionsCheckingInterval: HEADERS_MS / 4 },
       (request, response) => {
-        void this.#serve(request, response);
+        void this.#serve(request, response).catch(options.onUncaught);
       },
     );
-    // Node enforces headersTimeout only after 'listening'. This server gets its connections from separate listeners, so
-    // the event is emitted manually.
-    this.#http.emit('listening');
   }
 
   /** The port of each TCP listener, in the order of the URLs: as given, or as chosen for port 0. */
@@ -73,6 +72,9 @@ export class PeerServer {
 
   /** Rejects, leaving nothing bound, if a URL is invalid or cannot be bound. */
   async listen(): Promise<void> {
+    // Node enforces headersTimeout only after 'listening'. This server gets its connections from separate listeners, so
+    // the event is emitted manually.
+    this.#http.emit('listening');
     try {
       for (const url of this.#options.urls) await this.#listen(url);
     } catch (error) {
@@ -172,7 +174,7 @@ export class PeerServer {
       respondError(response, 404, '404 page not found');
     } catch (error) {
       this.#fail(error, path, response);
-      // A violated invariant must end the process. Rethrowing makes it an unhandled rejection, which does.
+      // A violated invariant must end the member.
       if (error instanceof AssertionError) throw error;
     }
     finish(request, response);

@@ -17,11 +17,17 @@ export class ArchiveThread implements Archive {
   readonly #task: ArchiveTask;
   /** Undefined after the thread has exited. The next call starts a new one. */
   #worker: WorkerClient<ArchiveApi> | undefined;
+  #closed: Promise<void> | undefined;
 
   /** Rejects if the URL is not valid for any store. */
-  static async open(task: ArchiveTask): Promise<ArchiveThread> {
+  static async open(task: ArchiveTask, signal?: AbortSignal): Promise<ArchiveThread> {
     const thread = new ArchiveThread(task);
-    await thread.#call({ kind: 'open' }, []);
+    try {
+      await thread.#call({ kind: 'open' }, [], signal);
+    } catch (error) {
+      void thread.#worker?.terminate();
+      throw error;
+    }
     return thread;
   }
 
@@ -56,7 +62,11 @@ export class ArchiveThread implements Archive {
     return (await this.#call({ kind: 'device' }, [], signal)) as number | undefined;
   }
 
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    return (this.#closed ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
     const worker = this.#worker;
     if (worker === undefined) return;
     await this.#call({ kind: 'close' }, []);
@@ -66,6 +76,7 @@ export class ArchiveThread implements Archive {
 
   #call(request: ArchiveApi['request'], transfer: Transferable[], signal?: AbortSignal): Promise<unknown> {
     signal?.throwIfAborted();
+    if (this.#closed !== undefined) throw new Error('the backup is closed');
     this.#worker ??= new WorkerClient(workerUrl(import.meta.url, './archive-worker.ts'), {
       name: 'backup',
       workerData: this.#task,

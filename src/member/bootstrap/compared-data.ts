@@ -12,6 +12,7 @@ import type { File, FileSystem } from '#core/ports/file-system.ts';
 import type { Server } from '#server/core.ts';
 import { BOOTSTRAP_TERM } from '#server/raft/bootstrap.ts';
 import { handOver, type LeadershipDeps } from '#server/api/leadership.ts';
+import { sleep } from '#server/sleep.ts';
 import { WalCorruptError } from '#adapters/storage/wal/errors.ts';
 import { RecordType } from '#adapters/storage/wal/format.ts';
 import { listSegments } from '#adapters/storage/wal/recovery.ts';
@@ -73,26 +74,26 @@ function openUnlessGone(files: FileSystem, path: string): File | undefined {
 export async function compareOnce(
   server: ComparedServer & LeadershipDeps,
   directory: DataDirectory,
-  isStopped: () => boolean,
+  stopping: AbortSignal,
   neverLead: () => void,
 ): Promise<void> {
   const { logger, memberId, clock, node } = server;
-  const pause = (): Promise<void> => new Promise((resolve) => void clock.after(RETRY_MS, resolve));
+  const pause = (): Promise<void> => sleep(clock, RETRY_MS, stopping).catch(() => {});
   let found: Compared | undefined;
   const revisions = new Map<bigint, number>();
   for (;;) {
     found = await compare(server, revisions).catch(() => undefined);
     if (found !== undefined) break;
-    if (isStopped()) return;
+    if (stopping.aborted) return;
     await pause();
   }
-  if (isStopped()) return;
+  if (stopping.aborted) return;
   directory.write('compared', found);
   if (found === 'whole') return;
   neverLead();
   logger.error(LACKING, { member: memberId.toString(16) });
   // A transfer can fail, for example if the target has only just started.
-  while (node.isLeader && !isStopped()) {
+  while (node.isLeader && !stopping.aborted) {
     await handOver(server);
     await pause();
   }

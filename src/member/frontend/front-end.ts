@@ -35,10 +35,7 @@ import type { Refusals } from '#server/callers/refusals.ts';
 import { KeyQueue } from '#server/api/key-queue.ts';
 import { KvApi } from '#server/api/kv-api.ts';
 import { LockApi } from '#server/api/lock-api.ts';
-import { MaintenanceApi } from '#server/api/maintenance-api.ts';
-import { QuotaMonitor } from '#server/background/quota-monitor.ts';
-import { copyCheck } from '#server/integrity/copy-check.ts';
-import { verifyFileInThread } from '#adapters/workers/verify-thread.ts';
+import type { MaintenanceApi } from '#server/api/maintenance-api.ts';
 import { PrefixQuotas } from '#server/usage/prefix-quotas.ts';
 import { UsageMonitor } from '#server/usage/usage-monitor.ts';
 import { collectUsageMetrics } from '../wiring/metrics/usage-metrics.ts';
@@ -87,18 +84,16 @@ export class FrontEnd {
   readonly #dispatcher: Dispatcher;
   /** Holds the clients that wait for a lock or to be elected. */
   readonly #queue: KeyQueue;
-  readonly #space: QuotaMonitor;
   readonly #transport: RpcTransport;
   readonly #http: HttpOnlyServer;
   readonly #gateway: LazyGateway | undefined;
   #dashboard: Promise<RunningDashboard> | undefined;
 
   constructor(deps: FrontEndDeps) {
-    const { member, monitoring, metrics, config, held } = deps;
+    const { member, monitoring, config, held, clock, logger, transport, refusals } = deps;
     this.#member = member;
     this.usage = new UsageMonitor(member.server, config.prefixQuotas, config.kubernetesPrefixes);
-    const quotas = makeQuotas(deps, this.usage);
-    const kv = new KvApi({ ...member.server, quotas }, member.compactor, held, new ReadDurations(metrics));
+    const kv = makeKv(deps, makeQuotas(deps, this.usage));
     const source = new ServerHealth(member.server, kv, () => member.status());
     this.#queue = new KeyQueue({
       core: member.core,
@@ -107,19 +102,11 @@ export class FrontEnd {
       leases: member.leaseApi,
       hub: member.hub,
     });
-    const maintenance = new MaintenanceApi(
-      member.server,
-      member.flusher,
-      { ...metrics.mvcc, ...metrics.disk },
-      (isUnderWay) => {
-        this.#isDefragmenting = isUnderWay && config.featureGates.StopGRPCServiceOnDefrag;
-        this.#updateHealth();
-      },
-    );
-    const check = copyCheck({ verifyFile: verifyFileInThread });
-    const rewrite = config.autoDefrag ? (): Promise<void> => maintenance.rewriteDatabase(check) : undefined;
-    this.#space = new QuotaMonitor(member.server, { liftsAlarm: config.autoDisarm, rewrite });
-    this.#space.start();
+    const { maintenance } = member;
+    maintenance.onDefragment = (isUnderWay) => {
+      this.#isDefragmenting = isUnderWay && config.featureGates.StopGRPCServiceOnDefrag;
+      this.#updateHealth();
+    };
     const services = registerServices(deps, kv, this.#queue, maintenance);
     registerUsage(services, this.usage);
     this.#health.register(services);
@@ -135,7 +122,8 @@ export class FrontEnd {
       ? new LazyGateway(this.#dispatcher, { held, access: config.httpAccess, callsMax: config.maxConcurrentStreams })
       : undefined;
     this.#gateway = gateway;
-    const client = clientEndpoints({ ...monitoring.endpoints, version, access: config.httpAccess }, (routes) => {
+    const { health, metrics } = monitoring.endpoints;
+    const client = clientEndpoints({ health, metrics, version, access: config.httpAccess }, (routes) => {
       addDebugEndpoints(routes, member, config.enablePprof);
       addLogLevel(routes, deps);
       dashboard?.(routes, config.httpAccess.gateway);
@@ -144,7 +132,11 @@ export class FrontEnd {
       routes.exact('/v3', (request) => movedTo('/v3/', request));
     });
     this.#http = new HttpOnlyServer(client, {
-      ...deps,
+      clock,
+      logger,
+      transport,
+      held,
+      refusals,
       maxConcurrentStreams: config.maxConcurrentStreams,
       webSockets: gateway,
     });
@@ -198,14 +190,13 @@ export class FrontEnd {
     };
   }
 
-  /** Ends every call and connection within `graceMs`. */
+  /** Ends every call and connection within `graceMs`. May be called again. */
   async stop(graceMs: number): Promise<void> {
     this.#isStopping = true;
     this.#updateHealth();
     this.#dispatcher.stop();
     this.#queue.stop();
     this.#gateway?.stop();
-    this.#space.stop();
     this.usage.stop();
     void this.#dashboard?.then(({ close }) => close(), ignore);
     await Promise.all([this.#transport.stop(graceMs), this.#http.stop(graceMs)]);
@@ -213,6 +204,12 @@ export class FrontEnd {
 }
 
 function ignore(): void {}
+
+function makeKv({ member, held, metrics }: FrontEndDeps, quotas: PrefixQuotas | undefined): KvApi {
+  const { core, store, alarms, auth, authenticator, jobs, readers, storage, limits, clock, logger } = member.server;
+  const kvDeps = { core, store, alarms, auth, authenticator, jobs, readers, storage, limits, clock, logger, quotas };
+  return new KvApi(kvDeps, member.compactor, held, new ReadDurations(metrics));
+}
 
 /** Also registers the metrics of usage and quotas. Returns undefined if no quota is set. */
 function makeQuotas({ config, member, registry }: FrontEndDeps, usage: UsageMonitor): PrefixQuotas | undefined {

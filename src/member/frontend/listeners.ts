@@ -160,7 +160,8 @@ export class Listeners {
     if (url === undefined) return 0;
     try {
       const listener = await ClientListener.open({
-        ...serving,
+        http1: serving.http1,
+        http2: serving.http2,
         address: await this.#addressOf(url),
         logger: this.#logger,
         refusals: this.#refusals,

@@ -42,7 +42,7 @@ export class Monitoring {
   #handle: HttpHandler;
 
   constructor(deps: MonitoringDeps) {
-    const { config, clock, logger, registry, metrics } = deps;
+    const { config, clock, logger, registry, metrics, transport, held, refusals } = deps;
     this.endpoints = {
       health: {
         source: this.#health,
@@ -59,7 +59,14 @@ export class Monitoring {
     };
     this.#handle = metricsEndpoints(this.endpoints);
     const { maxConcurrentStreams } = config;
-    this.#http = new HttpOnlyServer((request) => this.#handle(request), { ...deps, maxConcurrentStreams });
+    this.#http = new HttpOnlyServer((request) => this.#handle(request), {
+      clock,
+      logger,
+      transport,
+      held,
+      refusals,
+      maxConcurrentStreams,
+    });
   }
 
   get sinks(): Sinks {

@@ -17,13 +17,13 @@ import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import type { DirectoryAccess, DirectorySummary, OfflineDirectory } from '#core/ports/directory-access.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { membersAfter } from '#server/raft/forced-cluster.ts';
-import { NO_PEERS } from '#server/peers/no-peers.ts';
 import { Scope } from '#server/scope.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { presentSegments } from '#adapters/storage/wal/recovery.ts';
 import { findOwnDatabase } from '../migrate/own-database.ts';
 import { LocalMember } from '../wiring/local-member.ts';
 import type { MemberDeps } from '../wiring/member-deps.ts';
+import { stateDepsOf } from '../wiring/state-deps.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
 import { openMemberState } from '../bootstrap/start.ts';
 import type { MvccStore } from '#core/mvcc/store.ts';
@@ -217,26 +217,17 @@ function configFor(dataDir: string): ServerConfig {
 
 /** Commits the uncommitted tail of the copy's WAL. With `committedOnly`, does so only for a sole voter. */
 async function settleLog(deps: MemberDeps, committedOnly: boolean): Promise<LogEnd> {
-  const { disk } = deps.metrics;
-  const state = await openMemberState({
-    ...deps,
-    scope: new Scope(),
-    network: deps.network ?? NO_PEERS,
-    walMetrics: {
-      fsyncSeconds: disk.walFsyncDuration,
-      writeSeconds: disk.walWriteDuration,
-      writtenBytes: { inc: () => {} },
-    },
-  });
-  const { hardState, entries, logStart } = state;
-  const { index, term } = entries.at(-1) ?? logStart;
-  const isSettled = hardState.commit >= index;
-  if (!isSettled && (!committedOnly || isOnlyVoter(state))) await appendState(state, { ...hardState, commit: index });
-  await new Promise<void>((resolve) => state.log.close(() => resolve()));
-  state.buffer.close();
-  state.backend.close();
-  state.unlock();
-  return { term, index, commit: hardState.commit };
+  const scope = new Scope();
+  try {
+    const state = await openMemberState(stateDepsOf(deps, scope));
+    const { hardState, entries, logStart } = state;
+    const { index, term } = entries.at(-1) ?? logStart;
+    const isSettled = hardState.commit >= index;
+    if (!isSettled && (!committedOnly || isOnlyVoter(state))) await appendState(state, { ...hardState, commit: index });
+    return { term, index, commit: hardState.commit };
+  } finally {
+    await scope.close();
+  }
 }
 
 function isOnlyVoter({ applied, entries, memberId }: MemberState): boolean {

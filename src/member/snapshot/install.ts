@@ -14,6 +14,7 @@ import type { Logger } from '#core/ports/logger.ts';
 import type { ApplyLoop } from '#server/state/apply-loop.ts';
 import type { Compactor } from '#server/state/compactor.ts';
 import type { DurableLog } from '#server/raft/durable-log.ts';
+import { sleep } from '#server/sleep.ts';
 import type { Flusher } from '#server/state/flusher.ts';
 import type { RaftNode } from '#server/raft/raft-node.ts';
 import { removeDatabaseFiles } from '#adapters/storage/atomic-files.ts';
@@ -198,7 +199,7 @@ export class SnapshotInstaller {
 
   async #pause(ms: number): Promise<void> {
     this.#checkWanted();
-    await new Promise<void>((resolve) => void this.#deps.clock.after(ms, resolve));
+    await sleep(this.#deps.clock, ms);
     this.#checkWanted();
   }
 

@@ -11,6 +11,7 @@ import type { MetricRegistry } from '#adapters/observability/metric-registry.ts'
 import { readGivenFile } from '#adapters/platform/given-files.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import type { Scope } from '#server/scope.ts';
 import type { ListBackup } from './backup-overview.ts';
 import type { StaleDataCheck } from './stale-data-check.ts';
 
@@ -19,6 +20,8 @@ const HOUR_MS = 3600 * 1000;
 const FINISH_MS = 20_000;
 
 export interface BackupDeps {
+  /** Owns the backup's thread. */
+  readonly scope: Scope;
   readonly clock: Clock;
   readonly logger: RootLogger;
   readonly registry: MetricRegistry;
@@ -48,7 +51,7 @@ export function finishBackupMs({ backup, restoreFrom, initialCluster }: ServerCo
  */
 export async function openBackup(
   config: ServerConfig,
-  { clock, logger, registry, staleCheck }: BackupDeps,
+  { scope, clock, logger, registry, staleCheck }: BackupDeps,
 ): Promise<OpenedBackup | undefined> {
   const { backup, dataDir } = config;
   if (backup === undefined) return undefined;
@@ -59,7 +62,7 @@ export async function openBackup(
   const { registerBackupIdentity, registerBackupMetrics } = await import('#adapters/observability/backup-metrics.ts');
   const key = backup.keyFile === '' ? undefined : parseEncryptionKey(backup.keyFile, readGivenFile(backup.keyFile));
   // Start the thread before any client is served, rather than when this member becomes the leader.
-  const archive = await ArchiveThread.open({ url: backup.to, key });
+  const archive = scope.own(await ArchiveThread.open({ url: backup.to, key }, scope.signal));
   const writerLogger = logger.child('backup');
   const id = keyId(key);
   let check: BackupCheck | undefined;

@@ -16,6 +16,7 @@ import type { Logger } from '#core/ports/logger.ts';
 import { usedBackupError } from '../restore/bootstrap-guard.ts';
 import { listWithin } from '../restore/list-within.ts';
 import { BOOTSTRAP_TERM, bootstrap } from '#server/raft/bootstrap.ts';
+import { abortable } from '#server/sleep.ts';
 
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 10_000;
@@ -34,17 +35,19 @@ export class BootstrapRecord {
   readonly #configMap: ConfigMap;
   readonly #logger: Logger;
   readonly #refreshMs: number;
-  readonly #stopping = new AbortController();
+  /** Ends the retries and the refreshing. */
+  readonly #signal: AbortSignal;
 
-  static open(config: ServerConfig, name: string, logger: Logger): BootstrapRecord {
+  static open(config: ServerConfig, name: string, logger: Logger, signal: AbortSignal): BootstrapRecord {
     try {
-      return new BootstrapRecord(config, new ConfigMap(name), logger);
+      return new BootstrapRecord(config, new ConfigMap(name), logger, signal);
     } catch (error) {
       throw new Error(`--bootstrap-configmap=${name}: ${messageOf(error)}`, { cause: error });
     }
   }
 
-  constructor(config: ServerConfig, configMap: ConfigMap, logger: Logger, refreshMs = REFRESH_MS) {
+  constructor(config: ServerConfig, configMap: ConfigMap, logger: Logger, signal: AbortSignal, refreshMs = REFRESH_MS) {
+    this.#signal = signal;
     this.#refreshMs = refreshMs;
     this.#config = config;
     this.#configMap = configMap;
@@ -79,30 +82,27 @@ export class BootstrapRecord {
     const first = this.#retrying('update the ConfigMap', update);
     const repeat = async (): Promise<void> => {
       for (;;) {
-        await sleep(this.#refreshMs, undefined, { signal: this.#stopping.signal });
+        await sleep(this.#refreshMs, undefined, { signal: this.#signal });
         await this.#retrying('update the ConfigMap', update);
       }
     };
-    // Only stop() makes these reject.
+    // Only the signal makes these reject.
     first.then(repeat).catch(() => {});
     if (hardState.term <= BOOTSTRAP_TERM) await first;
-  }
-
-  stop(): void {
-    this.#stopping.abort();
   }
 
   async #retrying<T>(action: string, call: () => Promise<T>): Promise<T> {
     for (let retryMs = RETRY_MS_MIN; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
       try {
-        return await call();
+        return await abortable(call(), this.#signal);
       } catch (error) {
+        this.#signal.throwIfAborted();
         this.#logger.warn(`--bootstrap-configmap: cannot ${action}; retrying`, {
           configmap: this.#configMap.name,
           error: messageOf(error),
         });
       }
-      await sleep(retryMs, undefined, { signal: this.#stopping.signal });
+      await sleep(retryMs, undefined, { signal: this.#signal });
     }
   }
 
@@ -110,7 +110,9 @@ export class BootstrapRecord {
   async #refuseUsedBackup(): Promise<void> {
     const { backup, dataDir } = this.#config;
     if (backup === undefined) return;
-    const generations = await this.#retrying('list the backup', () => listWithin(backup.to, LIST_TIMEOUT_MS));
+    const generations = await this.#retrying('list the backup', () =>
+      listWithin(backup.to, LIST_TIMEOUT_MS, this.#signal),
+    );
     if (generations.length === 0) return;
     throw usedBackupError(dataDir, backup.to, 'restore it, or choose another --backup-to');
   }

@@ -38,19 +38,20 @@ export interface Consensus {
 
 /** Builds the components without starting them. */
 export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
-  const { config, clock, logger, platform, onFatal, largeWrites, network = NO_PEERS } = deps;
+  const { config, clock, logger, platform, onFatal, onUncaught, largeWrites, network = NO_PEERS } = deps;
   const { memberId, clusterId, log, applied } = state;
   const peerURLs = config.initialAdvertisePeerUrls.map(({ text }) => text);
   const transport = network.transport({ id: memberId, clusterId, peerURLs });
   const calls = network.calls(clusterId);
   const requestIds = new RequestIds(memberId, clock.wallMs());
   const raft = newRaft(config, state, newRandom(deps, state), logger, (term) => rejoining.recordRollback(term));
-  const shared = { raft, transport, clock, logger: logger.child('raft') };
+  const raftLogger = logger.child('raft');
+  const { directory, cluster, contacts } = state;
   const rejoining = new RejoiningWatch(
-    { ...shared, directory: state.directory, cluster: state.cluster, contacts: state.contacts, calls },
+    { raft, transport, calls, directory, cluster, contacts, clock, logger: raftLogger },
     state.rejoining,
   );
-  const leaderless = new LeaderlessLog({ ...shared, electionMs: config.electionMs });
+  const leaderless = new LeaderlessLog({ raft, transport, clock, logger: raftLogger, electionMs: config.electionMs });
   if (state.markers.compared === 'lacking') {
     raft.neverLead();
     logger.error(LACKING, { member: memberId.toString(16) });
@@ -68,6 +69,7 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     tickMs: config.heartbeatMs,
     readTimeoutMs: requestMs(config),
     onLogError,
+    onUncaught,
     onLogProgress: () => {
       logBarrier.check();
       slowDisk.observe();
@@ -76,7 +78,7 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     windowBytes: platform.writeWindowBytes,
     memoryBytes: platform.memoryBytes,
   });
-  const applyLoop = new ApplyLoop({ clock, proposals, slices: largeWrites }, applied.index, applied.term);
+  const applyLoop = new ApplyLoop({ clock, proposals, slices: largeWrites, onUncaught }, applied.index, applied.term);
   const membership = makeMembership(deps, state, transport, node);
   const options = logCompactorOptions(config, logMemoryBytes(platform));
   const logCompactor = new LogCompactor(options, { raft, log, logger, onLogError }, applied.index);

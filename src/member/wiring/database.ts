@@ -1,4 +1,4 @@
-/** Step 3 of building a member: the flusher, the compactor and database snapshots. */
+/** Step 3 of building a member: the flusher, the compactor, maintenance and database snapshots. */
 import { assert } from '#core/base/assert.ts';
 import { storedStorageVersion } from '#core/membership/versions.ts';
 import type { Integrity } from '#server/integrity/integrity.ts';
@@ -7,6 +7,8 @@ import { streamSnapshot } from '#server/state/worker-snapshot.ts';
 import { WorkerJob } from '#server/state/worker-job.ts';
 import { Flusher } from '#server/state/flusher.ts';
 import { handOver } from '#server/api/leadership.ts';
+import { MaintenanceApi } from '#server/api/maintenance-api.ts';
+import { copyCheck } from '#server/integrity/copy-check.ts';
 import { DatabaseSnapshots } from '#adapters/storage/bbolt/database-snapshots.ts';
 import { appliedRows, stampApplied } from '#server/state/applied-state.ts';
 import { appliedNow } from './consensus.ts';
@@ -26,6 +28,7 @@ const HASHED_BYTES_MAX = 64 * 1024 ** 2;
 export interface Database {
   readonly flusher: Flusher;
   readonly compactor: Compactor;
+  readonly maintenance: MaintenanceApi;
   readonly snapshots: DatabaseSnapshots;
 }
 
@@ -52,6 +55,13 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
       monotonicMs: () => clock.monotonicMs(),
       metrics: compactionMetrics(metrics, clock),
       pauses: config.compactionPauses,
+      onUncaught: deps.onUncaught,
+    }),
+    maintenance: new MaintenanceApi(services.server, flusher, {
+      hashDuration: metrics.mvcc.hashDuration,
+      hashRevDuration: metrics.mvcc.hashRevDuration,
+      backendDefragDuration: metrics.disk.backendDefragDuration,
+      defragInflight: metrics.disk.defragInflight,
     }),
     snapshots: new DatabaseSnapshots({
       files: platform.files,
@@ -69,6 +79,13 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
       seconds: metrics.disk.backendSnapshotDuration,
     }),
   };
+}
+
+/** See QuotaMonitorOptions.rewrite. A copy that cannot be verified is not made automatically. */
+export function autoDefragment(deps: MemberDeps, maintenance: MaintenanceApi): (() => Promise<void>) | undefined {
+  const verifier = deps.copyVerifier ?? deps.platform.verifier;
+  if (!deps.config.autoDefrag || verifier === undefined) return undefined;
+  return () => maintenance.rewriteDatabase(copyCheck(verifier));
 }
 
 function makeFlusher({ deps, state, consensus, services }: EarlierSteps, integrity: Integrity): Flusher {

@@ -12,12 +12,8 @@ import type { PeerExchangeDeps } from './peer-exchange.ts';
 /** Above this many bytes in the write buffer, applying is throttled increasingly. */
 const PENDING_BYTES_FREE = 24 * 1024 ** 2;
 
-export interface EntryHandlerDeps extends PeerExchangeDeps {
-  /** Aborted when the member stops. */
-  readonly stopping: AbortSignal;
-}
-
-export function makeEntryHandler(made: EntryHandlerDeps): EntryHandler {
+/** `stopping` is aborted when the member stops. */
+export function makeEntryHandler(made: PeerExchangeDeps, stopping: AbortSignal): EntryHandler {
   const { deps, state, consensus, services, database } = made;
   const { node, membership, rejoining } = consensus;
   const { core, storage } = services.server;
@@ -35,7 +31,7 @@ export function makeEntryHandler(made: EntryHandlerDeps): EntryHandler {
     onTermBegun: (term) => {
       // A restart replays entries of earlier terms. Those must not start the leader's tasks, because more of the log
       // may be committed than this member knows yet.
-      if (node.isLeader && term === node.term) beginToLead(made);
+      if (node.isLeader && term === node.term) beginToLead(made, stopping);
     },
     onApplied: (index) => {
       node.applied(index);
@@ -52,7 +48,7 @@ export function makeEntryHandler(made: EntryHandlerDeps): EntryHandler {
   };
 }
 
-function makeApplier({ deps, state, services, database, version }: EntryHandlerDeps): Applier {
+function makeApplier({ deps, state, services, database, version }: PeerExchangeDeps): Applier {
   const { server, hub, authParts } = services;
   const { compactor } = database;
   const { store, lessor, alarms, cluster } = state;
@@ -81,7 +77,7 @@ function applyConfChange(membership: Membership, entry: Entry): ConfChangeOutcom
 }
 
 /** Called when this member has applied the first entry of the term it leads. */
-function beginToLead({ deps, state, services, stopping }: EntryHandlerDeps): void {
+function beginToLead({ deps, state, services }: PeerExchangeDeps, stopping: AbortSignal): void {
   const { clock, config } = deps;
   state.lessor.promote(config.electionMs, clock.monotonicMs());
   // Deferred, so that the version is decided after this entry is applied and not while it is.

@@ -4,6 +4,8 @@
  * It is built in five steps, each in its own file: consensus, services, database, peer-exchange and entry-handler. Each
  * step uses the results of the earlier ones. The Raft node and the apply loop are built first, and receive their later
  * dependencies when they start.
+ *
+ * Building starts nothing. The member's scope owns all components, and closes them after a failed start as after a stop.
  */
 import { ifReadable } from '#core/base/read-failure.ts';
 import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
@@ -24,15 +26,16 @@ import { statusOf, type MemberStatus } from '#server/status.ts';
 import type { JobRunner } from '#server/job-runner.ts';
 import { handOver } from '#server/api/leadership.ts';
 import type { LeaseApi } from '#server/api/lease-api.ts';
-import { NO_PEERS } from '#server/peers/no-peers.ts';
+import type { MaintenanceApi } from '#server/api/maintenance-api.ts';
 import { Scope } from '#server/scope.ts';
+import { abortable } from '#server/sleep.ts';
 import type { DatabaseSnapshots } from '#adapters/storage/bbolt/database-snapshots.ts';
 import type { WatchHub } from '#core/watch/watch-hub.ts';
 import { nodeAuthPlatform, type AuthPlatform } from './auth.ts';
 import { backedUpMember } from './backed-up-member.ts';
 import { compareOnce, isKnownWhole, joinedByLog } from '../bootstrap/compared-data.ts';
 import { makeConsensus, type Consensus } from './consensus.ts';
-import { makeDatabase, type Database } from './database.ts';
+import { autoDefragment, makeDatabase, type Database } from './database.ts';
 import { makeEntryHandler } from './entry-handler.ts';
 import { FollowedVersion } from './followed-version.ts';
 import { makeIntegrity } from './integrity.ts';
@@ -43,6 +46,7 @@ import { makePeerExchange, type PeerExchange } from './peer-exchange.ts';
 import { publish } from './publish.ts';
 import { electionTicks } from './raft-settings.ts';
 import { makeServices, type Services } from './services.ts';
+import { stateDepsOf } from './state-deps.ts';
 
 /**
  * Signals that the WAL is waiting for disk space. It has no listener while the member is opening, because the member
@@ -64,41 +68,26 @@ export class LocalMember {
   readonly #exchange: PeerExchange;
   readonly #entryHandler: EntryHandler;
   readonly #failover: StallFailover;
-  readonly #stopping = new AbortController();
+  readonly #scope: Scope;
+  /** Only stop() sets it. A failed start must not erase the record of earlier abnormal exits. */
+  #isStopRequested = false;
 
-  static async open(deps: MemberDeps): Promise<LocalMember> {
-    const { disk } = deps.metrics;
-    const auth = deps.auth ?? (await nodeAuthPlatform(deps.config.auth, deps.clock));
-    const logDisk = new FullDisk();
-    const stateDeps: StateDeps = {
-      ...deps,
-      scope: new Scope(),
-      network: deps.network ?? NO_PEERS,
-      logger: deps.logger.child('bootstrap'),
-      walMetrics: {
-        fsyncSeconds: disk.walFsyncDuration,
-        writeSeconds: disk.walWriteDuration,
-        writtenBytes: { inc: (by) => disk.walWriteBytes.add(by ?? 1) },
-      },
-      onDiskFull: () => logDisk.onFull?.(),
-    };
-    const directory = new DataDirectory(deps.platform.files, deps.config);
-    const state = await retryReads({ ...stateDeps, directory }, (isOverdue) =>
-      openMemberState({ ...stateDeps, isOverdue }),
-    );
-    const member = new LocalMember(deps, auth, state);
-    // This disk is full, so a member with free space should lead.
-    logDisk.onFull = () => void member.handOver();
-    try {
+  /** If it rejects, nothing is left open. */
+  static open(deps: MemberDeps): Promise<LocalMember> {
+    const scope = deps.scope?.child() ?? new Scope();
+    return scope.closeOnFailure(async () => {
+      const auth = deps.auth ?? (await nodeAuthPlatform(deps.config.auth, deps.clock));
+      const logDisk = new FullDisk();
+      const state = await openState(stateDepsOf(deps, scope, () => logDisk.onFull?.()));
+      const member = new LocalMember(deps, auth, state, scope);
+      // This disk is full, so a member with free space should lead.
+      logDisk.onFull = () => void member.handOver();
       await member.#consensus.transport.listen();
-    } catch (error) {
-      state.unlock();
-      throw error;
-    }
-    return member;
+      return member;
+    });
   }
 
-  private constructor(deps: MemberDeps, auth: AuthPlatform, state: MemberState) {
+  private constructor(deps: MemberDeps, auth: AuthPlatform, state: MemberState, scope: Scope) {
     const consensus = makeConsensus(deps, state);
     const services = makeServices(deps, auth, state, consensus);
     const integrity = makeIntegrity({ deps, state, consensus, services }, () => this.status());
@@ -107,13 +96,9 @@ export class LocalMember {
     const made = { deps, state, consensus, services, database, version, integrity };
     this.integrity = integrity;
     this.#exchange = makePeerExchange(made, () => this.status());
-    this.#entryHandler = makeEntryHandler({ ...made, stopping: this.#stopping.signal });
-    this.#failover = new StallFailover({
-      ...services.server,
-      raft: consensus.raft,
-      logger: deps.logger.child('disk'),
-      isApplyBlocked: () => database.flusher.isFull,
-    });
+    this.#entryHandler = makeEntryHandler(made, scope.signal);
+    this.#failover = makeFailover(deps, services.server, consensus.raft, database.flusher);
+    this.#scope = scope;
     this.#deps = deps;
     this.#auth = auth;
     this.state = state;
@@ -121,6 +106,7 @@ export class LocalMember {
     this.#services = services;
     this.#database = database;
     this.backup = deps.backup?.(backedUpMember(this, consensus));
+    this.#ownComponents();
     version.changed();
   }
 
@@ -152,6 +138,10 @@ export class LocalMember {
     return this.#services.authApi;
   }
 
+  get maintenance(): MaintenanceApi {
+    return this.#database.maintenance;
+  }
+
   get slowDisk(): SlowDiskDetector {
     return this.#consensus.slowDisk;
   }
@@ -178,33 +168,38 @@ export class LocalMember {
     return statusOf({ raft: this.raft, node, disk, admission: this.#exchange.admission, integrity: this.integrity });
   }
 
-  /** Replays the log, waits for a leader and publishes this member. Resolves when requests can be served. */
+  /**
+   * Replays the log, waits for a leader and publishes this member. Resolves when requests can be served. Rejects if the
+   * scope is aborted before then.
+   */
   async start(): Promise<void> {
     const { applied, awaited, contacts } = this.state;
     const { config } = this.#deps;
     const { transport, membership, node, applyLoop } = this.#consensus;
     const { background, watchDriver, hub } = this.#services;
     const { service, partners, installer } = this.#exchange;
+    const { signal } = this.#scope;
+    signal.throwIfAborted();
     applyLoop.start({ ...this.#entryHandler, onEntry: this.#entryObserver() });
     if (awaited !== undefined) membership.meet(contacts);
     transport.start(service);
     // A new member has no data to compare. The transport is already up, so peers that are starting too get their
     // responses.
     if (config.featureGates.InitialCorruptCheck && applied.index > 0 && awaited === undefined)
-      await background.corruption.initialCheck();
+      await abortable(background.corruption.initialCheck(), signal);
     node.start({ ...partners, send: (messages) => partners.send(this.#failover.sendable(messages)) });
     this.server.disk.start();
     this.#consensus.leaderless.start();
     this.integrity.start();
     if (awaited !== undefined) installer.begin(awaited);
     // Apply the committed entries first. On the first start, they define the voters.
-    await new Promise<void>((resolve) => applyLoop.whenApplied(this.state.hardState.commit, resolve));
+    await this.#whenLogApplied();
     this.#beginElection();
-    await publish(this.server, config);
-    await this.#setFirstVersion();
+    await abortable(publish(this.server, config, signal), signal);
+    await abortable(this.#setFirstVersion(), signal);
     this.#compareData();
     this.integrity.agreement.start();
-    background.start();
+    background.start(autoDefragment(this.#deps, this.maintenance));
     this.backup?.start();
     watchDriver.start(hub);
     this.compactor.kick();
@@ -216,7 +211,7 @@ export class LocalMember {
    */
   async replay(throughRevision = Infinity): Promise<void> {
     const { node, applyLoop } = this.#consensus;
-    const { store, hardState } = this.state;
+    const { store } = this.state;
     const observe = this.#entryObserver();
     const reached = Promise.withResolvers<void>();
     const onEntry = (entry: Entry): void => {
@@ -227,10 +222,7 @@ export class LocalMember {
     };
     applyLoop.start({ ...this.#entryHandler, onEntry });
     node.replay(this.#exchange.partners);
-    const isApplied = new Promise<void>((resolve) => {
-      applyLoop.whenApplied(hardState.commit, resolve);
-    });
-    await Promise.race([isApplied, reached.promise]);
+    await Promise.race([this.#whenLogApplied(), reached.promise]);
   }
 
   /** Transfers leadership to another member if possible. Call before stop(). */
@@ -238,43 +230,59 @@ export class LocalMember {
     return handOver(this.server);
   }
 
-  /** Flushes and closes everything. All requests must have finished. */
-  async stop(): Promise<void> {
-    const { transport, calls, membership, node, applyLoop, logCompactor } = this.#consensus;
+  /** Flushes and closes everything, and records a clean stop. All requests must have finished. */
+  stop(): Promise<void> {
+    this.#isStopRequested = true;
+    return this.#scope.close();
+  }
+
+  /** Lists the components from the disk upwards. The scope closes them in reverse order, so read this from the end. */
+  #ownComponents(): void {
+    const scope = this.#scope;
+    const { server, backup, flusher, integrity } = this;
+    const { transport, calls, membership, node, applyLoop, logCompactor, leaderless } = this.#consensus;
     const { jobs, background, watchDriver, workerHistory } = this.#services;
     const { snapshotDispatch, logFeed, installer } = this.#exchange;
-    this.#stopping.abort();
-    // First, so that leases, which clients can no longer renew, do not expire while the backup finishes.
-    background.stop();
-    this.server.disk.stop();
-    this.#failover.stop();
-    const verified = this.integrity.stop();
-    await this.backup?.stop();
-    membership.stop();
-    this.#consensus.leaderless.stop();
-    snapshotDispatch.stop();
-    logFeed.stop();
-    watchDriver.stop();
-    workerHistory?.stop();
-    this.core.stop();
-    jobs.stop();
-    node.stop();
-    applyLoop.stop();
-    await this.server.readers?.stop();
-    await this.server.storage?.stop();
-    await verified;
-    await installer.stop();
-    calls.close();
-    await transport.stop();
-    await this.#auth.hasher.stop();
-    await new Promise<void>((resolve) => this.flusher.finish(resolve));
-    this.flusher.stop();
-    logCompactor.stop();
-    await new Promise<void>((resolve) => this.state.log.close(() => resolve()));
+    let verified: Promise<void> | undefined;
+
+    // The final flush needs the WAL. It comes after everything that writes to the buffer, or holds the flusher.
+    scope.defer(() => this.#closeState());
+    scope.own(logCompactor, flusher);
+    scope.defer(() => new Promise<void>((resolve) => flusher.finish(resolve)));
+
+    // Connections and threads. They end before the files that they use are closed.
+    scope.own(this.#auth.hasher, transport, calls, installer);
+    scope.defer(() => verified);
+    scope.own(server.storage, server.readers);
+
+    // These stop within one synchronous step.
+    scope.own(applyLoop, node, jobs, server.core);
+    scope.own(workerHistory, watchDriver, logFeed, snapshotDispatch, leaderless, membership);
+
+    // The backup's last upload needs Raft and the WAL. It may take 20 seconds, which a failed start does not wait for.
+    scope.defer(() => (this.#isStopRequested ? backup?.stop() : backup?.abort()));
+
+    // These stop first. Leases, which clients can no longer renew, must not expire while the backup finishes.
+    scope.defer(() => void (verified = integrity.stop()));
+    scope.own(this.#failover, server.disk, background);
+  }
+
+  async #closeState(): Promise<void> {
+    const { log, buffer, backend, runMark, unlock } = this.state;
+    await new Promise<void>((resolve) => log.close(() => resolve()));
     this.integrity.beforeClose();
-    this.state.buffer.close();
-    this.state.backend.close();
-    this.state.unlock();
+    // The scope closes the rest, without recording a clean stop.
+    if (!this.#isStopRequested) return runMark.undo();
+    buffer.close();
+    backend.close();
+    unlock();
+  }
+
+  /** Resolves when the entries that were committed before the start are applied. */
+  #whenLogApplied(): Promise<void> {
+    const { applyLoop } = this.#consensus;
+    const applied = new Promise<void>((resolve) => applyLoop.whenApplied(this.state.hardState.commit, resolve));
+    return abortable(applied, this.#scope.signal);
   }
 
   #entryObserver(): (entry: Entry) => void {
@@ -311,12 +319,34 @@ export class LocalMember {
     if (node.isSoleVoter || this.state.markers.compared !== undefined) return;
     if (ifReadable(() => joinedByLog(directory, this.state.memberId)) === false) return;
     if (isKnownWhole(hardState.term === 0, cluster.version)) return directory.write('compared', 'whole');
-    const { signal } = this.#stopping;
-    void compareOnce(
-      this.server,
-      directory,
-      () => signal.aborted,
-      () => raft.neverLead(),
-    );
+    void compareOnce(this.server, directory, this.#scope.signal, () => raft.neverLead()).catch(this.#deps.onUncaught);
   }
+}
+
+function openState(deps: StateDeps): Promise<MemberState> {
+  const { scope, config, platform, clock, logger } = deps;
+  const directory = new DataDirectory(platform.files, config);
+  return retryReads({ scope, config, clock, logger, directory }, (isOverdue) =>
+    openMemberState({ ...deps, isOverdue }),
+  );
+}
+
+function makeFailover(deps: MemberDeps, server: Server, raft: Raft, flusher: Flusher): StallFailover {
+  const { memberId, core, node, cluster, transport, proposals, disk, limits, clock } = server;
+  const logger = deps.logger.child('disk');
+  const isApplyBlocked = (): boolean => flusher.isFull;
+  return new StallFailover({
+    memberId,
+    core,
+    node,
+    raft,
+    cluster,
+    transport,
+    proposals,
+    disk,
+    limits,
+    clock,
+    logger,
+    isApplyBlocked,
+  });
 }

@@ -8,11 +8,15 @@ import type { RootLogger } from '#adapters/observability/logger.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { FixedSlices } from '#server/state/apply-loop.ts';
 import type { PeerNetwork } from '#server/peers/peer-transport.ts';
+import type { Scope } from '#server/scope.ts';
+import type { Verifier } from '#server/integrity/verifier.ts';
 import type { AuthPlatform } from './auth.ts';
 import type { FindInitialCluster } from '../bootstrap/initial-members.ts';
 import type { DataSources, Platform, RepairOptions } from '../bootstrap/member-state.ts';
 
 export interface MemberDeps extends RepairOptions, DataSources {
+  /** The member's scope is a child of this one. Default: only stop() ends the member. */
+  readonly scope?: Scope | undefined;
   readonly config: ServerConfig;
   readonly platform: Platform;
   readonly clock: Clock;
@@ -24,12 +28,16 @@ export interface MemberDeps extends RepairOptions, DataSources {
   readonly network?: PeerNetwork | undefined;
   /** Finds the initial members of the cluster. Default: those in the configuration. */
   readonly findInitialCluster?: FindInitialCluster | undefined;
+  /** Checks the copy of an automatic defragmentation while clients are served. Default: the platform's verifier. */
+  readonly copyVerifier?: Pick<Verifier, 'verifyFile'> | undefined;
   /** See StateDeps. */
   readonly installAtOnce?: boolean | undefined;
   /** Called when this member was removed from the cluster, after which the process can exit. */
   readonly onRemoved?: (() => void) | undefined;
   /** Called after a failure that makes it unsafe to acknowledge anything. The process must exit. */
   readonly onFatal: (what: string, error: Error) => void;
+  /** Receives the exceptions of Raft, of applying and of compactions. The member must then stop. Default: they are thrown. */
+  readonly onUncaught?: ((error: unknown) => void) | undefined;
   /** Called at most once, when damaged data has been recorded. The next start repairs it. Default: onFatal is called. */
   readonly onDamage?: (() => void) | undefined;
   /** For tests: overrides the key count above which a write is applied in slices, and the slice size. */

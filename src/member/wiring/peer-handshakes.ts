@@ -11,6 +11,7 @@ import { DEFAULT_TIMING } from '#adapters/peer/timing.ts';
 import { isRefusal } from '#adapters/platform/tls/handshake-errors.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import type { Server } from '#server/core.ts';
+import { sleep } from '#server/sleep.ts';
 import { memberLocalAddress, type PeerNetworkDeps } from './peer-network.ts';
 
 const TIMEOUT_MS = 1000;
@@ -41,7 +42,7 @@ export function peerHandshakeCheck(
   const check = async (id: bigint, url: string, signal: AbortSignal): Promise<void> => {
     if (id === memberId || transport.activeSince(id) === undefined) return;
     if ((await rejection(url, signal)) === undefined) return;
-    await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve));
+    await sleep(clock, RETRY_MS, signal);
     const reason = await rejection(url, signal);
     if (reason !== undefined && transport.activeSince(id) !== undefined) throw new Error(reason);
   };

@@ -19,13 +19,15 @@ export interface PeerNetworkDeps {
   readonly metrics: EtcdMetrics;
   readonly tls: PeerTls | undefined;
   readonly names: NameLookup;
+  readonly onUncaught?: ((error: unknown) => void) | undefined;
 }
 
 export function httpPeerNetwork(config: ServerConfig, deps: PeerNetworkDeps): PeerNetwork {
-  const { clock, logger, metrics, tls, names } = deps;
+  const { clock, logger, metrics, tls, names, onUncaught } = deps;
   const localAddress = memberLocalAddress(config, logger.child('peer'));
   // Both as in etcd: they grow with the election timeout, which an operator raises for a distant cluster.
-  const timeouts = { dialMs: 1000 + config.electionMs, responseMs: requestMs(config) };
+  const dialMs = 1000 + config.electionMs;
+  const responseMs = requestMs(config);
   return {
     transport: ({ id, clusterId, peerURLs }) =>
       new HttpPeerTransport({
@@ -37,10 +39,11 @@ export function httpPeerNetwork(config: ServerConfig, deps: PeerNetworkDeps): Pe
         localAddress,
         logger: logger.child('peer'),
         metrics: metrics.network,
-        timing: { ...timeouts, readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
+        timing: { dialMs, responseMs, readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
         reusePort: config.reusePort,
+        onUncaught,
       }),
-    calls: (clusterId) => new HttpPeerCalls({ clock, tls, names, localAddress, clusterId, ...timeouts }),
+    calls: (clusterId) => new HttpPeerCalls({ clock, tls, names, localAddress, clusterId, dialMs, responseMs }),
   };
 }
 

@@ -3,6 +3,7 @@ import { composed } from '#core/apply/proposal.ts';
 import { EtcdError } from '#core/base/etcd-error.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { Server } from '#server/core.ts';
+import { sleep } from '#server/sleep.ts';
 
 const RETRY_MS = 100;
 
@@ -12,7 +13,7 @@ export type PublishDeps = Pick<Server, 'clock' | 'cluster' | 'core' | 'logger' |
  * Resolves once the attributes are applied. Retries without limit, because a slow leader or disk is no reason to give
  * up.
  */
-export async function publish(server: PublishDeps, config: ServerConfig): Promise<void> {
+export async function publish(server: PublishDeps, config: ServerConfig, signal: AbortSignal): Promise<void> {
   const { clock, logger } = server;
   for (;;) {
     try {
@@ -20,7 +21,7 @@ export async function publish(server: PublishDeps, config: ServerConfig): Promis
     } catch (error) {
       if (!(error instanceof EtcdError) || error.reason === 'Stopped') throw error;
       logger.warn('failed to publish this member, will try again', { error: error.message });
-      await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve));
+      await sleep(clock, RETRY_MS, signal);
     }
   }
 }

@@ -6,9 +6,10 @@ import { sha1 } from '#adapters/platform/sha1.ts';
 import { AuthApi } from '#server/api/auth-api.ts';
 import { Authenticator } from '#server/callers/authenticator.ts';
 import { ClusterApi } from '#server/api/cluster-api.ts';
-import { ServerCore, type Server } from '#server/core.ts';
+import { ServerCore, type CoreDeps, type Server } from '#server/core.ts';
 import { StallDetector } from '#server/disk/stall-detector.ts';
 import { WriteProgress } from '#server/disk/write-progress.ts';
+import { sleep } from '#server/sleep.ts';
 import { JobRunner } from '#server/job-runner.ts';
 import { BackgroundTasks } from '#server/background/background-tasks.ts';
 import { LeaseApi } from '#server/api/lease-api.ts';
@@ -60,9 +61,21 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
   const volumeLogger = logger.child('disk');
   const volumes = volumeGuard(platform, state, config.walDir, { clock, logger: volumeLogger });
   const commitProgress = new WriteProgress();
-  const coreDeps = {
-    ...state,
-    ...consensus,
+  const coreDeps: CoreDeps = {
+    memberId: state.memberId,
+    clusterId: state.clusterId,
+    backend: state.backend,
+    store: state.store,
+    lessor: state.lessor,
+    alarms: state.alarms,
+    cluster: state.cluster,
+    auth: state.auth,
+    node: consensus.node,
+    transport: consensus.transport,
+    calls: consensus.calls,
+    applyLoop: consensus.applyLoop,
+    requestIds: consensus.requestIds,
+    proposals,
     serverVersion: ETCD_COMPAT_VERSION,
     limits: coreLimits(config, deps.rangeChunkBytes),
     jobs,
@@ -84,8 +97,9 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
   };
   const server: Server = { ...coreDeps, core: new ServerCore(coreDeps) };
   const watchDriver = new WatchDriver(clock, areOthersWaiting, newRandom(deps, state), config.watchProgressNotifyMs);
-  const { readers } = server;
-  const workerHistory = readers && new WorkerHistory({ ...server, readers }, () => watchDriver.wake());
+  const { core, authenticator, readers, store } = server;
+  const workerHistory =
+    readers && new WorkerHistory({ clock, jobs, logger: server.logger, store, readers }, () => watchDriver.wake());
   return {
     jobs,
     volumes,
@@ -98,7 +112,10 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
     clusterApi: new ClusterApi(server, sha1),
     leaseApi: new LeaseApi(server),
     authApi: new AuthApi({
-      ...server,
+      core,
+      authenticator,
+      clock,
+      logger: server.logger,
       store: state.auth,
       hasher: auth.hasher,
       tokens,
@@ -132,7 +149,7 @@ function simpleTokens(
     monotonicMs: () => clock.monotonicMs(),
     newPrefix: auth.newTokenPrefix,
     appliedIndex: () => applyLoop.appliedIndex,
-    pause: () => new Promise<void>((resolve) => void clock.after(TOKEN_POLL_MS, resolve)),
+    pause: () => sleep(clock, TOKEN_POLL_MS),
     waitMs: requestMs(config),
   });
 }
@@ -174,13 +191,14 @@ function volumeGuard(
   { volume }: Platform,
   { databaseDir, backend, buffer, store }: MemberState,
   walDir: string,
-  parts: { readonly clock: Clock; readonly logger: Logger },
+  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): VolumeGuard | undefined {
   if (volume === undefined) return undefined;
   // A WAL beside the database is taken to be on the same volume.
   const dirs = dirname(walDir) === dirname(databaseDir) ? [databaseDir] : [databaseDir, walDir];
   return new VolumeGuard({
-    ...parts,
+    clock,
+    logger,
     volumes: new Map(dirs.map((dir): [string, StatVolume] => [dir, () => volume(dir)])),
     pendingBytes: () => buffer.bytes + buffer.flushingBytes,
     liveKeys: () => store.liveKeys(),

@@ -45,7 +45,7 @@ export class StaleDataCheck {
   }
 
   /** Call after the member is opened and before it starts. Rejects if its data is stale. */
-  async beforeStart(member: LocalMember): Promise<void> {
+  async beforeStart(member: LocalMember, signal: AbortSignal): Promise<void> {
     const { config, files, logger } = this.#deps;
     const { restoreFrom: from } = config;
     const local = from && soleVoterHistory(member.state, files, config.walDir);
@@ -56,8 +56,9 @@ export class StaleDataCheck {
     }
     let generations: Generation[];
     try {
-      generations = await listWithin(from.url, LIST_TIMEOUT_MS);
+      generations = await listWithin(from.url, LIST_TIMEOUT_MS, signal);
     } catch (error) {
+      signal.throwIfAborted();
       logger.warn('cannot reach the backup: starting without checking whether it is newer than the data directory', {
         from: redactUrl(from.url),
         error: messageOf(error),

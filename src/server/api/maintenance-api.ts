@@ -53,22 +53,16 @@ export class MaintenanceApi {
   readonly #deps: MaintenanceApiDeps;
   readonly #flusher: Flusher;
   readonly #metrics: MaintenanceMetrics | undefined;
-  readonly #onDefragment: (isRunning: boolean) => void;
+  /** Called with true when a client's defragmentation begins, and with false when it ends. */
+  onDefragment: (isRunning: boolean) => void = () => {};
   /** One defragmentation runs at a time. All requests that arrive meanwhile share the next one. */
   #defragmenting: Promise<void> = Promise.resolve();
   #nextDefragment: Promise<void> | undefined;
 
-  /** `onDefragment` is called with true when a defragmentation begins, and with false when it ends. */
-  constructor(
-    deps: MaintenanceApiDeps,
-    flusher: Flusher,
-    metrics?: MaintenanceMetrics,
-    onDefragment: (isRunning: boolean) => void = () => {},
-  ) {
+  constructor(deps: MaintenanceApiDeps, flusher: Flusher, metrics?: MaintenanceMetrics) {
     this.#core = deps.core;
     this.#deps = deps;
     this.#metrics = metrics;
-    this.#onDefragment = onDefragment;
     this.#flusher = flusher;
   }
 
@@ -132,8 +126,8 @@ export class MaintenanceApi {
     await this.#deps.authenticator.requireAdmin(caller);
     this.#nextDefragment ??= this.#afterOtherDefragments(() => {
       this.#nextDefragment = undefined;
-      this.#onDefragment(true);
-      return this.#defragmentNow().finally(() => this.#onDefragment(false));
+      this.onDefragment(true);
+      return this.#defragmentNow().finally(() => this.onDefragment(false));
     });
     return this.#nextDefragment;
   }

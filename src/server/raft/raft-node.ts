@@ -41,6 +41,8 @@ export interface RaftNodeDeps {
   readonly readTimeoutMs: number;
   /** The log cannot be written any more: nothing may be acknowledged from here on. */
   readonly onLogError: (error: Error) => void;
+  /** Receives an exception of Raft, after which the node has stopped. Default: it is thrown. */
+  readonly onUncaught?: ((error: unknown) => void) | undefined;
   /** Entries may have been appended, committed or synced. Writes that complete after stop() are reported too. */
   readonly onLogProgress?: (() => void) | undefined;
   /** Limit on the in-memory log while a snapshot is being installed. Entries beyond it are later replayed from disk. */
@@ -264,7 +266,11 @@ export class RaftNode {
   step(message: Message): void {
     if (this.#stopped || this.#partners === undefined) return;
     this.#missedElections.noteMessage(message);
-    if (!this.#queue.hold(message)) this.#deps.raft.step(message);
+    try {
+      if (!this.#queue.hold(message)) this.#deps.raft.step(message);
+    } catch (error) {
+      this.#fail(error);
+    }
     this.#schedule();
   }
 
@@ -405,9 +411,18 @@ export class RaftNode {
       this.admission.fillWindow(this.#partners.applyLoop.backlog);
       this.#queue.submit();
       while (this.#deps.raft.hasReady()) this.#process(this.#deps.raft.ready());
+    } catch (error) {
+      this.#fail(error);
     } finally {
       this.#pumping = false;
     }
+  }
+
+  #fail(error: unknown): void {
+    const { onUncaught } = this.#deps;
+    if (onUncaught === undefined) throw error;
+    this.stop();
+    onUncaught(error);
   }
 
   #process(ready: Ready): void {

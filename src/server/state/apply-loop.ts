@@ -28,6 +28,8 @@ export interface ApplyLoopDeps {
   readonly proposals: Proposals;
   /** Slices large writes by work units instead of by time. */
   readonly slices?: FixedSlices | undefined;
+  /** Receives an exception of applying, after which the loop has stopped. Default: it is thrown. */
+  readonly onUncaught?: ((error: unknown) => void) | undefined;
 }
 
 /** Applies the entries and receives the loop's events. It depends on the loop, so it is passed to start(). */
@@ -61,7 +63,7 @@ export interface EntryHandler {
   readonly applySeconds: (command: Command, seconds: number, success: boolean) => void;
   /** Called synchronously for every applied entry, before any client receives its response. */
   readonly onEntry?: ((entry: Entry) => void) | undefined;
-  /** Applying threw, so the state may hold a part of an entry. The loop has stopped, and rethrows the error. */
+  /** Applying threw, so the state may hold a part of an entry. The loop has stopped. */
   readonly onFailure?: ((error: unknown) => void) | undefined;
 }
 
@@ -205,7 +207,8 @@ export class ApplyLoop {
       // The caller may survive the error: a start cleans up, and a request handler responds with it.
       this.#isStopped = true;
       this.#handler?.onFailure?.(error);
-      throw error;
+      if (this.#deps.onUncaught === undefined) throw error;
+      this.#deps.onUncaught(error);
     }
   }
 

@@ -28,6 +28,8 @@ export interface CompactorDeps {
   readonly metrics?: CompactionMetrics | undefined;
   /** Configured pauses. A compaction yields to requests with or without them. */
   readonly pauses?: CompactionPauses | undefined;
+  /** Receives the error of a failed compaction. Default: it is an unhandled rejection. */
+  readonly onUncaught?: ((error: unknown) => void) | undefined;
 }
 
 /** --compaction-batch-limit and --compaction-sleep-interval: a pause after so many revisions. */
@@ -71,7 +73,7 @@ export class Compactor {
       return;
     }
     this.#running = true;
-    void this.#run(job);
+    void this.#run(job).catch(this.#deps.onUncaught);
   }
 
   /** Resolves once all accepted compactions are finished and flushed. */

@@ -129,6 +129,8 @@ export class Flusher {
   #phase: Phase = 'running';
   /** A flush became due during a commit or a hold, and starts when that ends. */
   #isDue = false;
+  /** The callback of finish(). Unlike those of flush(), it is also called after a failed commit. */
+  #onFinished: (() => void) | undefined;
   /** See abandonBuffer(). */
   #isAbandoned = false;
   /** When space for a commit ran short, or when a commit was last attempted despite that. */
@@ -157,11 +159,13 @@ export class Flusher {
   }
 
   /**
-   * Flushes for the last time, and calls `done` once no commit is running. Changes that do not fit on the disk remain
+   * Flushes for the last time, and calls `done` once no commit is running. Changes that cannot be written remain
    * in the WAL.
    */
   finish(done: () => void): void {
+    if (this.#phase === 'stopped') return done();
     if (this.#phase === 'running') this.#phase = 'finishing';
+    this.#onFinished = done;
     this.flush(done);
     if (this.#commit.kind === 'refused') this.#giveUp();
     else if (this.#commit.kind === 'awaiting-log') this.#awaitLog(this.#commit.flush);
@@ -325,6 +329,7 @@ export class Flusher {
         this.#commit = { kind: 'idle' };
         this.stop();
         onError(error);
+        this.#onFinished?.();
       } else {
         this.#observe((clock.monotonicMs() - startMs) / 1000);
         if (flush.refusal !== undefined) onNoSpace?.(undefined, clock.monotonicMs() - flush.refusal.sinceMs);

@@ -52,6 +52,7 @@ export const MARKS = [
   'snapshotTaken',
   'hashChecked',
   'noSpace',
+  'noSpaceCleared',
   'lockTaken',
   'fencedOff',
   'restored',

@@ -18,7 +18,6 @@ import { registerMaintenance } from '#adapters/rpc/services/maintenance-service.
 import { registerWatch } from '#adapters/rpc/services/watch-service.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
 import { KvApi } from '#server/api/kv-api.ts';
-import { MaintenanceApi } from '#server/api/maintenance-api.ts';
 import { AssertionError } from '#core/base/assert.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import type { Entry } from '#core/gen/raftpb.ts';
@@ -618,12 +617,12 @@ export class SimProcess {
   }
 
   #register(member: LocalMember): void {
-    const { server, core, hub, flusher, compactor } = member;
+    const { server, core, hub, maintenance, compactor } = member;
     registerKv(this.services, server, new KvApi(server, compactor, new MemoryBudget(server.clock)));
     registerWatch(this.services, server, hub);
     registerLease(this.services, core, member.leaseApi);
     registerCluster(this.services, member.clusterApi);
-    registerMaintenance(this.services, server, new MaintenanceApi(server, flusher), member.snapshots);
+    registerMaintenance(this.services, server, maintenance, member.snapshots);
   }
 
   #logger(): RootLogger {
@@ -668,6 +667,7 @@ const MARK_OF_MESSAGE: ReadonlyMap<string, Mark> = new Map([
   ['a second verification found no damage: check the disk and the memory', 'resumedWithOwnData'],
   ['waiting for enough healthy members to repair this one; its files are unchanged', 'repairAwaitsPeers'],
   ['handed the leadership over', 'handedOver'],
+  ['cleared the alarm because space is available again', 'noSpaceCleared'],
 ]);
 
 const MARK_OF_SOURCE: Readonly<Record<string, Mark>> = {

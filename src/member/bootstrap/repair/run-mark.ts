@@ -14,6 +14,7 @@ export class RunMark {
   readonly #directory: DataDirectory;
   /** This run must not create the file again. */
   #isEnded = false;
+  #isKept = false;
 
   constructor(directory: DataDirectory, isUnreadable: boolean = false) {
     this.#directory = directory;
@@ -35,8 +36,14 @@ export class RunMark {
     this.#isEnded = true;
   }
 
+  /** This run has failed. It counts as an abnormal exit, even if the member is then stopped in order. */
+  keep(): void {
+    this.#isEnded = true;
+    this.#isKept = true;
+  }
+
   end(): void {
-    this.#write(0);
+    if (!this.#isKept) this.#write(0);
     this.#isEnded = true;
   }
 

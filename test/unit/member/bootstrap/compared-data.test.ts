@@ -68,7 +68,7 @@ test('two members that lack data wait for the unreachable third member, and quer
     logger: silentLogger,
   };
   const write = vi.fn<(name: string, result: string) => void>();
-  await compareOnce(server as never, { write } as never, () => false, vi.fn());
+  await compareOnce(server as never, { write } as never, new AbortController().signal, vi.fn());
   expect(write.mock.calls).toEqual([['compared', 'lacking']]);
   expect(asked).toEqual(['lacking', 'complete', 'complete', 'complete']);
 });

@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { BackedUpMember } from '#adapters/backup/member-log.ts';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
+import { Scope } from '#server/scope.ts';
 import { openBackup } from '#member/wiring/backup.ts';
 import type { RootLogger } from '#adapters/observability/logger.ts';
 import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
@@ -52,7 +53,12 @@ async function warningsFor(backupDir: string): Promise<string[]> {
   );
   if (command.kind !== 'run') throw new Error(JSON.stringify(command));
   const clock = new ManualClock();
-  const backup = await openBackup(command.config, { clock, logger, registry: new MetricRegistry() });
+  const backup = await openBackup(command.config, {
+    scope: new Scope(),
+    clock,
+    logger,
+    registry: new MetricRegistry(),
+  });
   const writer = backup?.makeWriter(follower);
   // The archive responds in request order.
   await backup?.list(new AbortController().signal).catch(() => []);

@@ -61,8 +61,15 @@ function member(ordinal: number, members: number, more: readonly string[] = [], 
     KUBERNETES_SERVICE_HOST: '127.0.0.1',
     KUBERNETES_SERVICE_PORT: `${(api.address() as AddressInfo).port}`,
   };
-  const record = new BootstrapRecord(config, new ConfigMap('record', env, account.dir), silentLogger, refreshMs);
-  onTestFinished(() => record.stop());
+  const stopping = new AbortController();
+  const record = new BootstrapRecord(
+    config,
+    new ConfigMap('record', env, account.dir),
+    silentLogger,
+    stopping.signal,
+    refreshMs,
+  );
+  onTestFinished(() => stopping.abort());
   const first = bootstrap(sha1, config.initialCluster, config.initialClusterToken, config.name);
   return { config, record, log: { ...first, cluster: { members: () => first.members } } };
 }

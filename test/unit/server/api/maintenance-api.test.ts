@@ -23,12 +23,8 @@ test.each([undefined, new Error('no space left')])(
       logger: silentLogger,
       clock: new ManualClock(),
     };
-    const api = new MaintenanceApi(
-      parts as unknown as MaintenanceApiDeps,
-      flusher as unknown as Flusher,
-      undefined,
-      (isUnderWay) => seen.push(isUnderWay),
-    );
+    const api = new MaintenanceApi(parts as unknown as MaintenanceApiDeps, flusher as unknown as Flusher);
+    api.onDefragment = (isUnderWay) => void seen.push(isUnderWay);
     const outcome = await api.defragment({} as Caller).then(
       () => undefined,
       (failure: unknown) => failure,

@@ -58,6 +58,17 @@ function setUp() {
 }
 
 describe('Flusher', () => {
+  it.each([0, 200])('finishes although a commit fails, %d ms after the last write', (ms) => {
+    const { clock, backend, flusher, errors, apply } = setUp();
+    backend.failNextCommit(new Error('I/O error'));
+    apply();
+    clock.advance(ms);
+    let done = 0;
+    flusher.finish(() => done++);
+    clock.advance(1000);
+    expect([done, errors.length]).toEqual([1, 1]);
+  });
+
   it("delays a database commit until the WAL is durable up to the batch's applied index, but not for entries applied later", () => {
     const { clock, flusher, apply, stored, syncTo } = setUp();
     syncTo(0);
