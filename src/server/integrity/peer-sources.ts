@@ -43,9 +43,8 @@ export function sourcesAmong(responses: ReadonlyMap<bigint, KnownMembers>, query
   const { memberId, indexMin, mayRecover } = query;
   const isFreeOf = (id: bigint, condition: PeerCondition): boolean =>
     responses.has(id) && responses.get(id)?.progress?.conditions?.includes(condition) !== true;
-  const healthy = [...responses]
-    .filter(([id, { members }]) => members.length > 0 && isFreeOf(id, 'no-database'))
-    .map(([, response]) => response);
+  const listing = [...responses].filter(([, { members }]) => members.length > 0);
+  const healthy = listing.filter(([id]) => isFreeOf(id, 'no-database')).map(([, response]) => response);
   const holdsLog = ({ id }: Member): boolean =>
     isFreeOf(id, 'no-log') && (!mayRecover || isFreeOf(id, 'reconfiguring'));
   const hasQuorum = ({ members }: KnownMembers): boolean => {
@@ -56,6 +55,7 @@ export function sourcesAmong(responses: ReadonlyMap<bigint, KnownMembers>, query
   };
   return {
     state: healthy.some(({ progress }) => (progress?.appliedIndex ?? Infinity) >= indexMin),
-    log: newest(healthy).some(hasQuorum),
+    // A peer that offers no database, such as a stalled one, may be the only one that knows of a new voter.
+    log: newest(healthy).some(hasQuorum) && newest(listing.map(([, response]) => response)).some(hasQuorum),
   };
 }

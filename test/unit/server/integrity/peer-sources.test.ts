@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { askForSources } from '#server/integrity/peer-sources.ts';
+import { askForSources, sourcesAmong } from '#server/integrity/peer-sources.ts';
 import type { PeerCondition, PeerMembers } from '#server/peers/peer-transport.ts';
 
 type Peer = 'healthy' | 'down' | 'etcd' | 'learner' | 'lagging' | 'foreign' | PeerCondition;
@@ -54,4 +54,21 @@ test('a log is not replaced while a voter that is missing from the local member 
 test('a log that may become readable again is not replaced during a membership change', async () => {
   expect(await querySources(['reconfiguring'])).toMatchObject({ log: true });
   expect(await querySources(['reconfiguring'], { mayRecover: true })).toMatchObject({ log: false });
+});
+
+test.each([
+  ['down', false],
+  ['up', true],
+])('if only a peer that offers no database lists a new voter, which is %s, a log can be replaced: %s', (added, log) => {
+  const response = (voters: bigint[], appliedIndex: number, conditions: PeerCondition[] = []) => ({
+    members: voters.map((id) => ({ id, name: '', peerURLs: [], clientURLs: [], isLearner: false })),
+    progress: { logTerm: 2, appliedIndex, conditions },
+  });
+  const responses = new Map([
+    [1n, response([0n, 1n, 2n, 3n], 11, ['no-database'])],
+    [2n, response([0n, 1n, 2n], 10)],
+  ]);
+  if (added === 'up') responses.set(3n, response([0n, 1n, 2n], 10));
+  const query = { memberId: 0n, clusterId: 7n, members: [], indexMin: 10, mayRecover: true };
+  expect(sourcesAmong(responses, query)).toEqual({ state: true, log });
 });
