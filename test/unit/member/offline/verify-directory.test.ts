@@ -21,11 +21,12 @@ test('appliedIndexOf reports a truncated database as damage after any number of 
   const dir = mkdtempSync(join(tmpdir(), 'applied-index-'));
   const [intact, truncated] = [join(dir, 'intact.mdb'), join(dir, 'truncated.mdb')];
   const database = openSmallDatabase(intact, 20_000);
+  const buffer = new WriteBuffer(database);
   onTestFinished(() => {
+    buffer.close();
     database.close();
     rmSync(dir, { recursive: true });
   });
-  const buffer = new WriteBuffer(database);
   for (let commits = 1; commits <= 12; commits++) {
     buffer.put('lease', Uint8Array.of(1), Uint8Array.of(commits));
     await commit(database, buffer.beginFlush() ?? new WriteBatch());
