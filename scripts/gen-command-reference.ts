@@ -78,7 +78,7 @@ function section({ name, usage, description, options }: Definition): string[] {
   const own = Object.entries(options).filter(
     ([flag, option]) => option.hidden !== true && !isDeepStrictEqual(option, CONNECTION[flag]),
   );
-  const connects = 'endpoints' in options ? ' It also takes the [connection options](#connection-options).' : '';
+  const connects = 'dial-timeout' in options ? ' It also takes the [connection options](#connection-options).' : '';
   const synopsis = `quorate ${name} ${usage}`.trim();
   return [`## ${name}`, `\`${synopsis}\`: ${escaped(description)}.${connects}`, optionTable(own)];
 }

@@ -40,10 +40,11 @@ const LEVELS: Record<string, number> = {
   'member/wiring': 11,
   'member/offline': 12,
   'member/frontend': 12,
-  'tools/cli': 13,
+  'tools/cluster': 13,
+  'tools/cli': 14,
 };
 /** The entry points: the files at the top of src, and those in src/entry that load them. */
-const TOP_LEVEL = 14;
+const TOP_LEVEL = 15;
 const PURE_LEVEL_MAX = 4;
 /** Runs in a browser: it shares with the server only the formats of what they exchange. */
 const BROWSER = 'ui';

@@ -7,6 +7,17 @@ interface Command {
 }
 
 export const COMMANDS = {
+  init: { usage: '[--backup-to <url>]', description: 'set up and start the first member of a cluster, with mutual TLS' },
+  invite: { usage: '[--name <name>] [--address <address>]', description: 'print what a new member needs to join' },
+  join: { usage: '<invitation> [--replace <name>]', description: 'set up this machine as a member of a cluster' },
+  leave: { usage: '[--name <name>]', description: 'remove a member from its cluster, and keep its data' },
+  members: { usage: '', description: 'list the members with role, release, lag and certificate expiry' },
+  'can-stop': { usage: '[--wait]', description: 'exit code 0 if the cluster keeps serving without this member' },
+  certs: { usage: 'list | renew | issue | new-ca | rotate-ca', description: 'list, renew and issue certificates' },
+  recover: {
+    usage: '[<data-dir>...] [--apply]',
+    description: 'start a cluster from the newest surviving state, after a loss of quorum',
+  },
   health: { usage: '[--url <url>]', description: 'check whether a server is ready; exit code 0 if it is' },
   doctor: { usage: '[--deep]', description: 'examine a running quorate or etcd cluster, and say what to fix' },
   usage: { usage: '[--watch] [<file> | <data-dir>]', description: 'show which prefixes and keys fill the store' },

@@ -61,6 +61,13 @@ export function withOfflineStore<T>(directory: OfflineDirectory, read: (store: M
   return withOfflineMember(directory, ({ state }) => read(state.store));
 }
 
+/** Creates the data directory of a new cluster with one member, as a first start would. */
+export async function bootstrapDirectory(dataDir: string, name: string, peerUrl: string, token: string): Promise<void> {
+  const flags = [`--name=${name}`, `--initial-advertise-peer-urls=${peerUrl}`, `--initial-cluster=${name}=${peerUrl}`];
+  const config = configFor(dataDir, [...flags, `--initial-cluster-token=${token}`]);
+  await settleLog({ ...memberDeps(dataDir), config }, true);
+}
+
 /** Writes to a temporary file, and renames it once complete. */
 async function saveTo(path: string, { snapshots }: LocalMember): Promise<void> {
   const files = new NodeFileSystem();
@@ -203,10 +210,10 @@ function memberDeps(dataDir: string): MemberDeps {
   };
 }
 
-/** The copy has a WAL, so the bootstrap flags do not matter. */
-function configFor(dataDir: string): ServerConfig {
+/** A copy has a WAL, so it needs no bootstrap flags. */
+function configFor(dataDir: string, flags: readonly string[] = []): ServerConfig {
   const command = parseCommandLine(
-    [`--data-dir=${dataDir}`],
+    [`--data-dir=${dataDir}`, ...flags],
     {},
     () => '',
     () => true,

@@ -31,7 +31,7 @@ import { ETCD_DATABASE_FILE } from '#adapters/storage/database-files.ts';
  * Added to the backup's highest revision, to exceed any revision that clients saw after the backup ended. At 10,000
  * writes per second, that many writes take more than a day.
  */
-const REVISIONS_AHEAD = 1_000_000_000;
+export const REVISIONS_AHEAD = 1_000_000_000;
 
 export interface RestoreBackupOptions extends Omit<
   RestoreOptions,
@@ -244,7 +244,7 @@ export interface RaftState {
   readonly voters: readonly Member[];
 }
 
-function readRaftState(file: string): Promise<RaftState> {
+export function readRaftState(file: string): Promise<RaftState> {
   return withDatabase(file, (reader) => {
     const rowsOf = (name: string): Iterable<DatabaseRow> => {
       const bucket = reader.buckets().get(name);

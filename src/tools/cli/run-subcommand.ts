@@ -9,7 +9,7 @@ import { COMMANDS, unknownCommand } from '#adapters/config/commands.ts';
 import { helpText } from '#adapters/config/help.ts';
 import type { DirectoryAccess } from '#core/ports/directory-access.ts';
 import { CLIENT_FLAGS, splitCommandLine, type ClientFlagName, type CommandLine } from './client/flags.ts';
-import { DATA_COMMANDS, isSubcommand, SUBCOMMANDS, type Output, type Subcommand } from './subcommands.ts';
+import { CLUSTER_COMMANDS, DATA_COMMANDS, isSubcommand, SUBCOMMANDS, type Output, type Subcommand } from './subcommands.ts';
 
 const CLIENT_COMMAND = /^(?:doctor|drill|usage|undo|history|snapshot save)$/;
 const TEXT_ONLY_COMMAND = /^(?:verify|to-etcd|restore)$/;
@@ -63,7 +63,8 @@ export async function dataCommandModules(
   const { backupCommands } = await import('./data/backup-commands.ts');
   const { undoCommands } = await import('./undo/commands.ts');
   const { doctorCommands } = await import('./doctor/commands.ts');
-  return [dataCommands, backupCommands, undoCommands, doctorCommands].flatMap((define) =>
+  const { clusterCommands } = await import('./cluster/commands.ts');
+  return [dataCommands, backupCommands, undoCommands, doctorCommands, clusterCommands].flatMap((define) =>
     define(output, access, ended),
   );
 }
@@ -77,7 +78,7 @@ function effectiveArguments({ command, flags, tail }: CommandLine, output: Outpu
       flag.name === 'write-out'
         ? !TEXT_ONLY_COMMAND.test(name)
         : CLIENT_COMMAND.test(name) && CLIENT_FLAGS[flag.name as ClientFlagName].describe !== undefined;
-    if (isUsed || !Object.hasOwn(COMMANDS, first)) return true;
+    if (isUsed || CLUSTER_COMMANDS.includes(first) || !Object.hasOwn(COMMANDS, first)) return true;
     output.error(`Warning: --${flag.name} has no effect on ${name}${name === 'health' ? ', which probes --url' : ''}`);
     return false;
   });

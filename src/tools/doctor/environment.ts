@@ -39,7 +39,8 @@ function versionOf({ scrape, state }: MemberFacts): Observed<string> {
   return state instanceof Missing ? state : state.version;
 }
 
-function neededUpgrade(version: string): string | undefined {
+/** The oldest release that an etcd member of this version must have beside quorate; undefined if it has. */
+export function neededUpgrade(version: string): string | undefined {
   const patchOf = (text: string): number => parseInt(text.split('.')[2] ?? '0', 10);
   const oldest = OLDEST_PEERS.find((each) => minorOf(each) >= minorOf(version));
   if (oldest === undefined) return undefined;

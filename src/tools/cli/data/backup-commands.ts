@@ -1,4 +1,6 @@
 /** `quorate backups` and `quorate restore`, for the continuous backup written with --backup-to. */
+import { randomUUID } from 'node:crypto';
+import { Readable } from 'node:stream';
 import type { CommandModule, Options } from 'yargs';
 import type { Generation } from '#adapters/backup/catalog.ts';
 import { keyId, readBackupKey, type BackupKey } from '#adapters/backup/key.ts';
@@ -32,6 +34,7 @@ export const URL_ARGUMENT = {
 } as const;
 /** As in --restore-key-files. */
 const NO_KEY = 'none';
+const PROBE_TIMEOUT_MS = 60_000;
 
 export function backupCommands(
   output: Output,
@@ -51,6 +54,7 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
         .options({
           'key-file': KEY_OPTION,
           check: { type: 'boolean', default: false, describe: 'read every object and report damage' },
+          probe: { type: 'boolean', describe: 'instead of listing, check that this user can list and write there' },
           'write-out': { alias: 'w', choices: ['table', 'json'], default: 'table', describe: 'the output format' },
         })
         .strict(),
@@ -58,6 +62,7 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
       let isIntact = true;
       const exitCode = await guarded(output, () =>
         withStore(text(args, 'url'), async (store) => {
+          if (args['probe'] === true) return probe(store);
           const { backupsText, listBackups } = await import('./list-backups.ts');
           const check = args['check'] === true;
           const [key, ...otherKeys] = keysOf(args);
@@ -71,6 +76,18 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
       ended(isIntact ? exitCode : 1);
     },
   };
+}
+
+/** An empty destination passes. */
+async function probe(store: ObjectStore): Promise<string> {
+  const call = { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) };
+  for await (const _ of store.list('', call)) break;
+  if (store.probe === undefined) {
+    const name = `probe-${randomUUID()}`;
+    await store.create(name, Readable.from([Uint8Array.of(0)]), call);
+    await store.remove(name, call);
+  } else await store.probe(undefined, call);
+  return 'The destination can be listed and written.';
 }
 
 /** An empty result is a success only for a location that exists, and only if the caller did not ask to verify a backup. */

@@ -1,0 +1,178 @@
+/** The ClusterApi over the commands' connection layer. Each call opens its own connection, and fails at once if it cannot. */
+import { Metadata } from '@grpc/grpc-js';
+import { EMPTY } from '#core/base/bytes.ts';
+import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import { safeText } from '#core/base/key-text.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import * as rpc from '#core/gen/rpc.ts';
+import { SystemNameService } from '#adapters/discovery/system-name-service.ts';
+import { Refusal } from '../../cluster/steps.ts';
+import type { ClusterApi, ClusterView, ListedMember, MemberState, MemberStatus } from '../../cluster/view.ts';
+import { isQuorate, known, type Scrape } from '../../doctor/facts.ts';
+import { Channel } from '../client/channel.ts';
+import { failureCause } from '../client/failure-cause.ts';
+import { HttpClient } from '../client/http.ts';
+import type { ConnectionSettings } from '../client/options.ts';
+import { routesOf, type Route } from '../client/routes.ts';
+import { readCertificates, readScrape } from '../doctor/http-facts.ts';
+
+const DENIED: readonly number[] = [Code.PermissionDenied, Code.Unauthenticated, Code.InvalidArgument];
+
+interface Probe {
+  readonly state: MemberState;
+  readonly list: readonly ListedMember[] | undefined;
+  readonly problem: string | undefined;
+}
+
+export class ClusterClient implements ClusterApi {
+  readonly #settings: ConnectionSettings;
+
+  constructor(settings: ConnectionSettings) {
+    this.#settings = settings;
+  }
+
+  async observe(endpoints: readonly string[], wantedId?: string): Promise<ClusterView> {
+    const probes = new Map<string, Promise<Probe | string>>();
+    const probeAll = (urls: readonly string[]): Promise<(Probe | string)[]> =>
+      Promise.all(urls.map((url) => probes.get(url) ?? probes.set(url, this.#probe(url).catch(messageOf)).get(url) ?? ''));
+    const responding = (all: readonly (Probe | string)[]): Probe[] => all.filter((each) => typeof each === 'object');
+    const given = await probeAll([...new Set(endpoints)]);
+    const clusterId = wantedId ?? responding(given)[0]?.state.clusterId;
+    const own = (all: readonly (Probe | string)[]): Probe[] =>
+      responding(all).filter(({ state }) => state.clusterId === clusterId);
+    const problemOf = (probe: Probe | string): string =>
+      typeof probe === 'string'
+        ? probe
+        : `${probe.state.url} is member ${probe.state.memberId} of cluster ${probe.state.clusterId}`;
+    const first = bestList(own(given));
+    if (clusterId === undefined || first?.list === undefined) {
+      const cluster = wantedId === undefined ? '' : ` of cluster ${wantedId}`;
+      throw new Error(`no voter${cluster} responds: ${given.map(problemOf).join('; ')}`);
+    }
+    // A member without a quorum may know one that has it, and has a newer list.
+    await probeAll(first.list.flatMap(({ clientUrls }) => clientUrls));
+    const best = bestList(own(await probeAll([...probes.keys()]))) ?? first;
+    const members = (best.list ?? []).map(async (member) => {
+      const advertised = await probeAll(member.clientUrls);
+      // An advertised URL comes first, because a given one may be a load balancer.
+      const probe = own([...advertised, ...given]).find(({ state }) => state.memberId === member.id);
+      const problem = probe ? probe.problem : advertised.map(problemOf).join('; ') || 'it has not started';
+      return { ...member, state: probe?.state, problem };
+    });
+    const sorted = (await Promise.all(members)).sort((a, b) => a.name.localeCompare(b.name));
+    return { clusterId, hasQuorum: best.state.isServing, members: sorted };
+  }
+
+  async status(url: string): Promise<MemberStatus> {
+    return statusOf(url, rpc.decodeStatusResponse(await this.#call(url, 'Maintenance/Status', EMPTY)));
+  }
+
+  async reachPeer(peerUrl: string): Promise<void> {
+    const route = await this.#route(peerUrl);
+    if (!route.isTls) throw new Refusal(`${peerUrl} has no TLS: follow docs/migrate-from-etcd.md, or turn TLS on`);
+    const client = new HttpClient(route, this.#settings);
+    try {
+      await client.get('/version');
+    } catch (error) {
+      throw new Error(`${peerUrl}: ${safeText(messageOf(error).trim())}`, { cause: error });
+    } finally {
+      client.close();
+    }
+  }
+
+  async addLearner(url: string, peerUrl: string): Promise<void> {
+    await this.#call(url, 'Cluster/MemberAdd', rpc.encodeMemberAddRequest({ peerURLs: [peerUrl], isLearner: true }));
+  }
+
+  async promote(url: string, id: string): Promise<void> {
+    await this.#call(url, 'Cluster/MemberPromote', rpc.encodeMemberPromoteRequest({ ID: BigInt(`0x${id}`) }));
+  }
+
+  async remove(url: string, id: string): Promise<void> {
+    await this.#call(url, 'Cluster/MemberRemove', rpc.encodeMemberRemoveRequest({ ID: BigInt(`0x${id}`) }));
+  }
+
+  async moveLeader(leaderUrl: string, id: string): Promise<void> {
+    await this.#call(leaderUrl, 'Maintenance/MoveLeader', rpc.encodeMoveLeaderRequest({ targetID: BigInt(`0x${id}`) }));
+  }
+
+  async #probe(url: string): Promise<Probe> {
+    const route = await this.#route(url);
+    const response = rpc.decodeStatusResponse(await this.#call(url, 'Maintenance/Status', EMPTY));
+    const [linearizable, scraped, certificates] = await Promise.all([
+      response.isLearner ? 'it is a learner' : this.#list(url, true).catch(messageOf),
+      readScrape(route, this.#settings),
+      readCertificates(route, this.#settings),
+    ]);
+    const corrupt = response.errors.some((text) => text.includes('CORRUPT') && text.includes(`${response.header?.memberId}`));
+    const problem = typeof linearizable === 'string' ? linearizable : corrupt ? 'it has the CORRUPT alarm' : undefined;
+    const scrape = known(scraped);
+    const links = scrape?.metrics.get('etcd_network_active_peers') ?? [];
+    const state: MemberState = {
+      ...statusOf(url, response),
+      isServing: problem === undefined,
+      release: safeText(releaseOf(scrape, response.version)),
+      connectedTo: scrape && links.filter(({ value }) => value > 0).map(({ labels }) => labels['Remote'] ?? ''),
+      clockOffsetMs: scrape && known(scrape.clockOffsetMs),
+      certificateExpiresMs: known(certificates)?.[0]?.validToMs,
+    };
+    const list = typeof linearizable === 'string' ? await this.#list(url, false).catch(() => undefined) : linearizable;
+    return { state, list, problem };
+  }
+
+  async #list(url: string, linearizable: boolean): Promise<ListedMember[]> {
+    const metadata = new Metadata();
+    // Without a leader, the member then responds at once.
+    if (linearizable) metadata.set('hasleader', 'true');
+    const response = await this.#call(url, 'Cluster/MemberList', rpc.encodeMemberListRequest({ linearizable }), metadata);
+    return rpc.decodeMemberListResponse(response).members.map(({ ID, name, peerURLs, clientURLs, isLearner }) => ({
+      id: ID.toString(16),
+      name: safeText(name),
+      peerUrls: peerURLs,
+      clientUrls: clientURLs,
+      isLearner,
+    }));
+  }
+
+  async #call(url: string, method: string, request: Uint8Array, metadata = new Metadata()): Promise<Uint8Array> {
+    const route = await this.#route(url);
+    const channel = new Channel(route, this.#settings);
+    try {
+      return await channel.send(`/etcdserverpb.${method}`, request, metadata);
+    } catch (error) {
+      const text = safeText(`${url}: ${failureCause(messageOf(error), route, this.#settings.cert !== '')}`);
+      const isDenied = error instanceof EtcdError && DENIED.includes(error.code);
+      throw new (isDenied ? Refusal : Error)(text, { cause: error });
+    } finally {
+      channel.client.close();
+    }
+  }
+
+  /** Without a proxy, as the members reach each other. */
+  async #route(url: string): Promise<Route> {
+    const settings = { ...this.#settings, endpoints: [url] };
+    return (await routesOf(settings, {}, new SystemNameService(), () => {}))[0] as Route;
+  }
+}
+
+function bestList(probes: readonly Probe[]): Probe | undefined {
+  return probes.find(({ state }) => state.isServing) ?? probes.find(({ list }) => list !== undefined);
+}
+
+function statusOf(url: string, status: rpc.StatusResponse): MemberStatus {
+  return {
+    url,
+    memberId: status.header?.memberId.toString(16) ?? '',
+    clusterId: status.header?.clusterId.toString(16) ?? '',
+    isLeader: status.leader === status.header?.memberId,
+    commitIndex: status.raftIndex,
+    appliedIndex: status.raftAppliedIndex,
+    databaseBytes: status.dbSizeInUse,
+    etcdVersion: status.version,
+  };
+}
+
+function releaseOf(scrape: Scrape | undefined, etcdVersion: string): string {
+  if (scrape === undefined || !isQuorate(scrape)) return `etcd ${etcdVersion}${scrape === undefined ? ' API' : ''}`;
+  return `quorate ${scrape.metrics.get('quorate_build_info')?.[0]?.labels['version'] ?? '0.3.0 or earlier'}`;
+}

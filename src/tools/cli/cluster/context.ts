@@ -1,0 +1,157 @@
+/** Turns a command's arguments into the host, the connection, the machine and the settings that it works with. */
+import { randomUUID } from 'node:crypto';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { text as readStream } from 'node:stream/consumers';
+import { codeOf } from '#core/base/thrown.ts';
+import { parseOptions, readInstalled } from '../../cluster/config-file.ts';
+import { lockDirectory, SECRET, writeFile } from '../../cluster/files.ts';
+import { folderHost } from '../../cluster/folder-host.ts';
+import { pairOf, type Host } from '../../cluster/host.ts';
+import { parseInvitation, type Invitation } from '../../cluster/invitation.ts';
+import type { MachineChoice } from '../../cluster/machine.ts';
+import { readRecord } from '../../cluster/record.ts';
+import type { SettingsChoice } from '../../cluster/settings.ts';
+import type { Context, Reporter } from '../../cluster/steps.ts';
+import { hasSystemd, systemdHost } from '../../cluster/systemd-host.ts';
+import type { Credentials } from '../../cluster/view.ts';
+import { connectionSettings, type ConnectionSettings } from '../client/options.ts';
+import { BadArguments, milliseconds, text, valueOf, type Args } from '../data/command-parts.ts';
+import type { Output } from '../output.ts';
+import { temporaryDirectory } from '../temporary-files.ts';
+import { ClusterClient } from './cluster-client.ts';
+
+const REQUEST_TIMEOUT_MS = 5000;
+
+/** What a command prints on stdout. Its progress goes to stderr. */
+export interface Outcome {
+  readonly lines: readonly string[];
+  readonly json: object;
+  readonly exitCode?: number;
+}
+
+export async function withContext<T>(args: Args, output: Output, body: (context: Context) => Promise<T>): Promise<T> {
+  const report: Reporter = {
+    say: (line) => output.error(line),
+    note: (line) => output.error(`      ${line}`),
+    warn: (line) => output.error(`Warning: ${line}`),
+  };
+  const dir = optional(args, 'dir');
+  const host =
+    dir === undefined && hasSystemd()
+      ? systemdHost(program())
+      : folderHost(resolve(dir ?? join(homedir(), '.quorate')), program(), report);
+  let temporary: ReturnType<typeof temporaryDirectory> | undefined;
+  // The connection layer takes files.
+  const asFiles = ({ ca, cert, key }: Credentials): Partial<ConnectionSettings> => {
+    const { path: parent } = (temporary ??= temporaryDirectory('credentials'));
+    const fileOf = (content: string): string => {
+      const path = join(parent, randomUUID());
+      writeFile(path, content, SECRET);
+      return path;
+    };
+    return { cacert: fileOf(ca), cert: fileOf(cert), key: fileOf(key) };
+  };
+  const connect = (credentials?: Credentials): ClusterClient =>
+    new ClusterClient({ ...ownConnection(args, host), ...(credentials && asFiles(credentials)) });
+  try {
+    return await body({ host, report, connect, timeoutMs: 'timeout' in args ? milliseconds(args, 'timeout') : 0 });
+  } finally {
+    temporary?.remove();
+  }
+}
+
+/** Keeps other commands from changing this machine meanwhile. */
+export async function locked<T>({ host }: Context, body: () => Promise<T>): Promise<T> {
+  const release = lockDirectory(host.layout.configDir);
+  try {
+    return await body();
+  } finally {
+    release();
+  }
+}
+
+/** The launcher of the archive or of the npm package, which sets Node's options; or else Node itself. */
+function program(): string[] {
+  const script = realpathSync(process.argv[1] ?? '');
+  const archive = join(dirname(script), '../quorate');
+  if (dirname(process.execPath) === dirname(script) && existsSync(archive)) return [archive];
+  return [process.execPath, ...process.execArgv, script];
+}
+
+/** ETCDCTL_ variables are not read: they may be meant for another cluster than this machine's. */
+function ownConnection(args: Args, { layout }: Host): ConnectionSettings {
+  const own = existsSync(layout.configFile) && { cacert: layout.caCertificates, ...pairOf(layout, 'client') };
+  const settings = connectionSettings({ ...own, ...args }, {});
+  return { ...settings, commandTimeoutMs: settings.commandTimeoutMs || REQUEST_TIMEOUT_MS };
+}
+
+export function givenEndpoints(args: Args): readonly string[] {
+  return 'endpoints' in args ? connectionSettings(args, {}).endpoints : [];
+}
+
+/** This machine's member comes first, so that its cluster is the one that is examined. */
+export function localEndpoints(args: Args, { layout }: Host): string[] {
+  const installed = readInstalled(layout);
+  const own = installed === undefined ? [] : [installed.clientUrl];
+  return [...new Set([...own, ...givenEndpoints(args), ...(readRecord(layout)?.endpoints ?? [])])];
+}
+
+/** For a command that need not concern this machine's member. */
+export function anyEndpoints(args: Args, host: Host): readonly string[] {
+  const endpoints = 'endpoints' in args ? givenEndpoints(args) : localEndpoints(args, host);
+  if (endpoints.length > 0) return endpoints;
+  throw new Error(`no member is set up in ${host.layout.configDir}: run this as root on a member, or give --endpoints`);
+}
+
+/** An empty value usually comes from an unset shell variable, and must not select a default. */
+export function optional(args: Args, name: string): string | undefined {
+  if (args[name] === undefined) return undefined;
+  if (text(args, name) === '') throw new BadArguments(`--${name} is empty`);
+  return text(args, name);
+}
+
+export function listOf(args: Args, name: string): string[] {
+  return [args[name] ?? []].flat().flatMap((each) => String(each).split(',').filter(Boolean));
+}
+
+export function givenMachine(args: Args): MachineChoice {
+  return {
+    name: optional(args, 'name'),
+    address: optional(args, 'address'),
+    port: valueOf(args, 'port') as number | undefined,
+    extraNames: 'san' in args ? listOf(args, 'san') : undefined,
+  };
+}
+
+export function givenSettings(args: Args): SettingsChoice {
+  const read = (name: string): Buffer | undefined => {
+    const path = optional(args, name);
+    return path === undefined ? undefined : readFileSync(path);
+  };
+  const backupUrl = optional(args, 'backup-to');
+  return {
+    caCertificates: read('cacert')?.toString(),
+    caKey: read('ca-key')?.toString(),
+    options: {
+      ...parseOptions(text(args, 'settings'), read('settings')?.toString() ?? ''),
+      ...(backupUrl !== undefined && { 'backup-to': backupUrl }),
+    },
+    backupKey: read('backup-key-file')?.toString('base64'),
+    environment: process.env as Record<string, string>,
+  };
+}
+
+/** `-` is standard input. */
+export async function readInvitation(path: string): Promise<Invitation> {
+  if (path === '-') return parseInvitation(await readStream(process.stdin));
+  let content: string;
+  try {
+    content = readFileSync(path, 'utf8');
+  } catch (error) {
+    // The argument is not quoted, because it may be the invitation itself.
+    throw new Error(`cannot read the invitation (${String(codeOf(error))}): give a file, or - for standard input`);
+  }
+  return parseInvitation(content);
+}

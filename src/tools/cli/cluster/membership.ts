@@ -1,0 +1,165 @@
+/** Runs `init`, `invite`, `join`, `leave`, `members` and `can-stop`, and words their results. */
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { messageOf } from '#core/base/thrown.ts';
+import { bootstrapDirectory } from '#member/offline/offline-member.ts';
+import { DEFAULT_OPTIONS, readInstalled, requireInstalled } from '../../cluster/config-file.ts';
+import { SECRET, writeFile } from '../../cluster/files.ts';
+import { init } from '../../cluster/init.ts';
+import { invite } from '../../cluster/invitation.ts';
+import { join } from '../../cluster/join.ts';
+import { findMember, leave } from '../../cluster/leave.ts';
+import { chooseMachine, clientUrlOf, interfaceAddresses, type MachineChoice } from '../../cluster/machine.ts';
+import { sizeWarning, whyNotStop } from '../../cluster/quorum.ts';
+import { completeSettings, installedSettings, mergeSettings, withNewKeys } from '../../cluster/settings.ts';
+import type { SettingsChoice } from '../../cluster/settings.ts';
+import { Setup } from '../../cluster/setup.ts';
+import { retry, type Context } from '../../cluster/steps.ts';
+import { endpointsOf, labelOf, votersOf, type ClusterView, type MemberView } from '../../cluster/view.ts';
+import { BadArguments, text, type Args } from '../data/command-parts.ts';
+import { anyEndpoints, givenEndpoints, givenMachine, givenSettings, localEndpoints, locked } from './context.ts';
+import { optional, readInvitation, type Outcome } from './context.ts';
+import { columns } from './columns.ts';
+
+/** The options come first, then what the invitation says, then what the machine has. */
+export function setupOf(context: Context, args: Args, invited: MachineChoice, settings: SettingsChoice): Setup {
+  const choices = [givenMachine(args), invited, readInstalled(context.host.layout)?.machine ?? {}];
+  const machine = chooseMachine(choices, interfaceAddresses());
+  return new Setup(context, machine, completeSettings(settings, 'give --cacert and --ca-key'));
+}
+
+export function runInit(context: Context, args: Args): Promise<Outcome> {
+  return locked(context, async () => {
+    const { layout, isManaged } = context.host;
+    const installed = installedSettings(layout, readInstalled(layout));
+    const choice = mergeSettings(givenSettings(args), installed, { options: DEFAULT_OPTIONS });
+    const setup = setupOf(context, args, {}, await withNewKeys(choice));
+    await init(setup, bootstrapDirectory);
+    const { name } = setup.machine;
+    const endpoint = clientUrlOf(setup.machine);
+    const keys = [layout.caKey, layout.backupKey].filter((path) => existsSync(path));
+    if (choice.options?.['backup-to'] === undefined) context.report.warn('the cluster has no backup: see --backup-to');
+    return {
+      lines: [
+        `${name} ${isManaged ? 'serves' : 'will serve'} at ${endpoint}.`,
+        `Keep an invitation off this machine: \`recover\` needs its keys (${keys.join(', ')}).`,
+        'Next: quorate invite --name NAME --address ADDRESS >NAME.invitation',
+      ],
+      json: { name, endpoint, configFile: layout.configFile, keys, isServing: isManaged },
+    };
+  });
+}
+
+export async function runInvite(context: Context, args: Args): Promise<Outcome> {
+  // The shell's S3 credentials are not the cluster's.
+  const invitation = await invite(context, givenMachine(args), { ...givenSettings(args), environment: {} });
+  const json = JSON.stringify(invitation, undefined, 2);
+  const out = optional(args, 'out');
+  context.report.say('Next, on the new machine: quorate join FILE');
+  if (out === undefined) return { lines: [json], json: invitation };
+  writeFile(resolve(out), `${json}\n`, SECRET);
+  return { lines: [`The invitation is in ${out}.`], json: { file: resolve(out) } };
+}
+
+export async function runJoin(context: Context, args: Args): Promise<Outcome> {
+  const path = args['invitation'] === undefined ? undefined : text(args, 'invitation') || '-';
+  if (path === undefined && !['endpoints', 'cacert', 'ca-key', 'settings'].every((name) => name in args))
+    throw new BadArguments('give an invitation, or else --endpoints, --cacert, --ca-key and --settings');
+  const invitation = path === undefined ? undefined : await readInvitation(path);
+  return locked(context, async () => {
+    const given = givenSettings(args);
+    // The cluster's S3 credentials come before the shell's.
+    const settings = mergeSettings({ environment: invitation?.settings.environment }, given, invitation?.settings ?? {});
+    const setup = setupOf(context, args, invitation?.machine ?? {}, settings);
+    const endpoints = [...givenEndpoints(args), ...(invitation?.endpoints ?? [])];
+    const view = await join(setup, { endpoints, clusterId: invitation?.clusterId, replace: optional(args, 'replace') });
+    const { name } = setup.machine;
+    return changed(context, view, `${name} is a voter.`, { name });
+  });
+}
+
+export async function runLeave(context: Context, args: Args): Promise<Outcome> {
+  const { host } = context;
+  const name = optional(args, 'name');
+  if (name !== undefined && name !== readInstalled(host.layout)?.machine.name) {
+    const { view, wasMember } = await leave(context, anyEndpoints(args, host), name);
+    const result = wasMember ? 'has left, and exits by itself. Keep it from restarting' : 'is not a member';
+    return changed(context, view, `${name} ${result}.`, { name, wasMember });
+  }
+  const installed = requireInstalled(host.layout);
+  const { view, wasMember } = await locked(context, () => leave(context, localEndpoints(args, host), installed));
+  const { name: own, dataDir } = installed.config;
+  return changed(context, view, `${own} has left. Its data is kept in ${dataDir}.`, { name: own, wasMember, dataDir });
+}
+
+function changed({ report }: Context, view: ClusterView, result: string, json: object): Outcome {
+  const voters = votersOf(view).map(labelOf);
+  const warning = sizeWarning(voters.length);
+  if (warning !== undefined) report.warn(warning);
+  const endpoints = endpointsOf(view.members);
+  return {
+    lines: [`${result} Voters: ${voters.join(', ')}.`, `Endpoints for clients: ${endpoints.join()}`],
+    json: { ...json, clusterId: view.clusterId, voters, endpoints },
+  };
+}
+
+export async function runMembers(context: Context, args: Args): Promise<Outcome> {
+  const view = await context.connect().observe(anyEndpoints(args, context.host));
+  const commitIndex = view.members.find(({ state }) => state?.isLeader)?.state?.commitIndex;
+  const members = view.members.map((member) => {
+    const { id, name, clientUrls, peerUrls, state, problem } = member;
+    const expiresMs = state?.certificateExpiresMs;
+    return {
+      name,
+      id,
+      role: member.isLearner ? 'learner' : state?.isLeader === true ? 'leader' : 'voter',
+      health: healthOf(member),
+      release: state?.release,
+      lag: state && commitIndex !== undefined ? Math.max(0, commitIndex - state.appliedIndex) : undefined,
+      certificateExpires: expiresMs === undefined ? undefined : new Date(expiresMs).toISOString(),
+      clientUrls,
+      peerUrls,
+      problem: healthOf(member) === 'ok' ? undefined : problem,
+    };
+  });
+  for (const { name, id, problem } of members) if (problem) context.report.warn(`${name || id}: ${problem}`);
+  const warning = view.hasQuorum ? sizeWarning(votersOf(view).length) : 'the cluster has no quorum';
+  if (warning !== undefined) context.report.warn(warning);
+  const rows = members.map(({ name, id, role, health, release, lag, certificateExpires }) => [
+    name || '-',
+    id,
+    role,
+    health,
+    release ?? '-',
+    String(lag ?? '-'),
+    certificateExpires?.slice(0, 10) ?? '-',
+  ]);
+  return {
+    lines: columns([['NAME', 'ID', 'ROLE', 'HEALTH', 'RELEASE', 'LAG', 'EXPIRES'], ...rows]),
+    json: { clusterId: view.clusterId, hasQuorum: view.hasQuorum, members },
+  };
+}
+
+function healthOf({ state, isLearner }: MemberView): string {
+  if (state === undefined) return 'unreachable';
+  return state.isServing || isLearner ? 'ok' : 'not serving';
+}
+
+export async function runCanStop(context: Context, args: Args): Promise<Outcome> {
+  const { host } = context;
+  const who = optional(args, 'name') ?? requireInstalled(host.layout);
+  const name = typeof who === 'string' ? who : who.machine.name;
+  const endpoints = typeof who === 'string' ? anyEndpoints(args, host) : localEndpoints(args, host);
+  const check = async (): Promise<undefined> => {
+    const view = await context.connect().observe(endpoints);
+    const member = findMember(view, who);
+    const obstacle = member ? whyNotStop(view, member.id) : `cluster ${view.clusterId} does not list it`;
+    if (obstacle !== undefined) throw new Error(obstacle);
+  };
+  const reason = await (args['wait'] === true ? retry(context, check) : check()).catch(messageOf);
+  return {
+    lines: [reason === undefined ? `${name} can stop: the others are a quorum.` : `${name} cannot stop: ${reason}`],
+    json: { name, canStop: reason === undefined, reason },
+    exitCode: reason === undefined ? 0 : 1,
+  };
+}

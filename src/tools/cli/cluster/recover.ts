@@ -1,0 +1,86 @@
+/** Runs `recover`, and words its results. */
+import { resolve } from 'node:path';
+import { readInstalled } from '../../cluster/config-file.ts';
+import { hasData } from '../../cluster/files.ts';
+import { clientUrlOf } from '../../cluster/machine.ts';
+import { planRecovery, recover, type RecoveryRequest } from '../../cluster/recover.ts';
+import { BACKUP, lossOf, type Survey } from '../../cluster/recovery-plan.ts';
+import { installedSettings, mergeSettings } from '../../cluster/settings.ts';
+import type { Setup } from '../../cluster/setup.ts';
+import type { Context } from '../../cluster/steps.ts';
+import { text, type Args } from '../data/command-parts.ts';
+import { columns } from './columns.ts';
+import { givenSettings, listOf, localEndpoints, locked, optional, readInvitation, type Outcome } from './context.ts';
+import { setupOf } from './membership.ts';
+import { StoredSurvivors } from './survivors.ts';
+
+export async function runRecover(context: Context, args: Args): Promise<Outcome> {
+  const { host, report } = context;
+  const invitation = 'invitation' in args ? await readInvitation(text(args, 'invitation') || '-') : undefined;
+  return locked(context, async () => {
+    const installed = installedSettings(host.layout, readInstalled(host.layout));
+    const known = mergeSettings(installed, invitation?.settings ?? {});
+    const settings = mergeSettings(givenSettings(args), known, { backupKey: invitation?.settings.backupKey });
+    // The invitation's name and address are those of the machine that it was made for.
+    const setup = setupOf(context, args, {}, settings);
+    // The S3 store reads the variables of this process.
+    Object.assign(process.env, setup.settings.environment);
+    const generation = optional(args, 'generation');
+    const chosen = optional(args, 'from') ?? (generation === undefined ? undefined : BACKUP);
+    const from = chosen === undefined || chosen === BACKUP ? chosen : resolve(chosen);
+    const dirs = new Set([
+      ...(hasData(setup.dataDir) ? [setup.dataDir] : []),
+      ...[args['path'] ?? []].flat().map((path) => resolve(String(path))),
+      ...(from === undefined || from === BACKUP ? [] : [from]),
+    ]);
+    let states: object[] = [];
+    const request: RecoveryRequest = {
+      survivors: new StoredSurvivors([...dirs], setup.settings, generation, report),
+      from,
+      gone: listOf(args, 'gone'),
+      endpoints: [...new Set([...localEndpoints(args, host), ...(invitation?.endpoints ?? [])])],
+      onSurvey: (survey) => {
+        states = survey.candidates.map((each) => ({ ...each, loses: lossOf(each, survey) }));
+        for (const line of surveyLines(survey)) report.say(line);
+      },
+    };
+    const outcome = await (args['apply'] === true ? applied : planned)(setup, request);
+    return { ...outcome, json: { ...outcome.json, states } };
+  });
+}
+
+function surveyLines(survey: Survey): string[] {
+  const rows = survey.candidates.map((each) => [
+    each.source,
+    String(each.revision ?? '-'),
+    lossOf(each, survey),
+    each.detail,
+  ]);
+  return columns([['STATE', 'REVISION', 'WOULD LOSE', 'DETAIL'], ...rows]);
+}
+
+async function planned(setup: Setup, request: RecoveryRequest): Promise<Outcome> {
+  const { chosen, obstacles } = await planRecovery(setup, request);
+  return {
+    lines: [
+      ...(chosen === undefined ? [] : [`--apply would recover revision ${chosen.revision} from ${chosen.source}.`]),
+      ...obstacles.map((obstacle) => `Before --apply: ${obstacle}`),
+    ],
+    json: { isApplied: false, source: chosen?.source, revision: chosen?.revision, obstacles },
+  };
+}
+
+async function applied(setup: Setup, request: RecoveryRequest): Promise<Outcome> {
+  const { source, revision, gone } = await recover(setup, request);
+  const endpoint = clientUrlOf(setup.machine);
+  const serves = setup.context.host.isManaged ? 'serves' : 'will serve';
+  const stayOff = `Keep the members ${gone.join(', ')} off until \`join\` has set their data aside: they could form the old cluster again.`;
+  return {
+    lines: [
+      `Recovered all writes up to revision ${revision} from ${source}. ${setup.machine.name} ${serves} at ${endpoint}.`,
+      ...(gone.length === 0 ? [] : [stayOff]),
+      'Next: a new `quorate invite` here, and `quorate join` on each other machine.',
+    ],
+    json: { isApplied: true, source, revision, endpoint, gone },
+  };
+}

@@ -1,0 +1,129 @@
+/** Writes and reads the member's ordinary configuration file. */
+import { parse, stringify } from 'yaml';
+import { parseCommandLine } from '#adapters/config/command-line.ts';
+import type { ServerConfig } from '#adapters/config/server-config.ts';
+import { readText } from './files.ts';
+import { pairOf, type Host, type Layout, type Role } from './host.ts';
+import { clientUrlOf, hostAndPort, listenHostOf, peerUrlOf, urlOf, type Machine } from './machine.ts';
+import type { ListedMember } from './view.ts';
+
+/** Keys of a configuration file, with their values. */
+export type Options = Readonly<Record<string, unknown>>;
+
+/** As in deploy/systemd/quorate.yaml. */
+export const DEFAULT_OPTIONS: Options = {
+  'quota-backend-bytes': 8 * 1024 ** 3,
+  'auto-compaction-mode': 'periodic',
+  'auto-compaction-retention': '8h',
+  'watch-progress-notify-interval': 5_000_000_000,
+};
+
+const ADDRESS_KEY = /^(?:listen-|advertise-client-urls$|initial-advertise-peer-urls$)/;
+/** These describe one member, or could make it begin a cluster of its own. */
+const OWN_KEY =
+  /^(?:name$|data-dir$|wal-dir$|backup-key-file$|initial-cluster|force-new-cluster|discovery|restore-|bootstrap-)/;
+const TLS_FILE_KEY = /^(?:(?:client-)?(?:cert|key)-file|trusted-ca-file|auto-tls)$/;
+
+/** The member that this machine's configuration file describes. */
+export interface Installed {
+  readonly machine: Omit<Machine, 'extraNames'>;
+  readonly clientUrl: string;
+  readonly peerUrl: string;
+  readonly config: ServerConfig;
+  readonly options: Options;
+}
+
+export function readInstalled({ configFile }: Layout): Installed | undefined {
+  const text = readText(configFile);
+  if (text === undefined) return undefined;
+  const config = checkConfig(configFile, text);
+  const clientUrl = config.advertiseClientUrls[0]?.text ?? '';
+  const peerUrl = config.initialAdvertisePeerUrls[0]?.text ?? '';
+  const machine = { name: config.name, address: hostAndPort(peerUrl).host, port: hostAndPort(clientUrl).port };
+  return { machine, clientUrl, peerUrl, config, options: parseOptions(configFile, text) };
+}
+
+export function requireInstalled(layout: Layout): Installed {
+  const installed = readInstalled(layout);
+  if (installed !== undefined) return installed;
+  throw new Error(`no member is set up in ${layout.configDir}: run this command as root on a member, or give --dir`);
+}
+
+export function parseOptions(path: string, text: string): Options {
+  const options: unknown = parse(text) ?? {};
+  if (typeof options !== 'object' || Array.isArray(options)) throw new Error(`${path} must hold keys with values`);
+  // The server matches keys in any case.
+  return Object.fromEntries(Object.entries(options as Options).map(([key, value]) => [key.toLowerCase(), value]));
+}
+
+/** The options that all members of a cluster have in common. */
+export function sharedOptions(options: Options): Options {
+  return only(options, (key) => !ADDRESS_KEY.test(key) && !OWN_KEY.test(key));
+}
+
+export interface MemberConfig {
+  readonly machine: Machine;
+  readonly dataDir: string;
+  readonly options: Options;
+  readonly hasBackupKey: boolean;
+  readonly others: readonly ListedMember[];
+  readonly installed: Installed | undefined;
+}
+
+/** Throws unless the server accepts the result. */
+export function configText({ layout, isManaged }: Host, member: MemberConfig): string {
+  const { machine, installed, others } = member;
+  const options = sharedOptions(member.options);
+  const peerUrl = peerUrlOf(machine);
+  const keepsAddresses = installed?.peerUrl === peerUrl && installed.clientUrl === clientUrlOf(machine);
+  const tls = (section: string, role: Role): Options => ({
+    [section]: {
+      ...only((options[section] ?? {}) as Options, (key) => !TLS_FILE_KEY.test(key)),
+      'cert-file': pairOf(layout, role).cert,
+      'key-file': pairOf(layout, role).key,
+      'client-cert-auth': true,
+      'trusted-ca-file': layout.caCertificates,
+    },
+  });
+  const peers = others.flatMap(({ id, name, peerUrls }) =>
+    peerUrls.map((url) => `${/^[\w.-]+$/.test(name) ? name : id}=${url}`),
+  );
+  const all = {
+    name: machine.name,
+    'data-dir': member.dataDir,
+    ...(keepsAddresses ? only(installed.options, (key) => ADDRESS_KEY.test(key)) : addresses(machine, isManaged)),
+    'initial-cluster': [...peers, `${machine.name}=${peerUrl}`].join(','),
+    // From the first start on, so that a member that loses its disk never bootstraps an empty cluster.
+    'initial-cluster-state': 'existing',
+    ...options,
+    ...(member.hasBackupKey && { 'backup-key-file': layout.backupKey }),
+    ...tls('client-transport-security', 'server'),
+    ...tls('peer-transport-security', 'peer'),
+  };
+  const text = stringify(all, { lineWidth: 0, version: '1.1' });
+  checkConfig(layout.configFile, text);
+  return text;
+}
+
+function addresses(machine: Machine, withLoopback: boolean): Options {
+  const host = listenHostOf(machine);
+  const hosts = withLoopback && !['0.0.0.0', '127.0.0.1', 'localhost'].includes(host) ? [host, '127.0.0.1'] : [host];
+  return {
+    'listen-client-urls': hosts.map((each) => urlOf(each, machine.port)).join(','),
+    'advertise-client-urls': clientUrlOf(machine),
+    'listen-peer-urls': urlOf(host, machine.port + 1),
+    'initial-advertise-peer-urls': peerUrlOf(machine),
+    'listen-metrics-urls': hosts.map((each) => urlOf(each, machine.port + 2, 'http')).join(','),
+  };
+}
+
+function checkConfig(path: string, text: string): ServerConfig {
+  const hasWal = (): boolean => true;
+  const command = parseCommandLine([`--config-file=${path}`], {}, () => text, hasWal);
+  if (command.kind === 'run') return command.config;
+  throw new Error(`the member's settings are invalid: ${command.kind === 'error' ? command.line : command.text}`);
+}
+
+function only(options: Options, keeps: (key: string) => boolean): Options {
+  return Object.fromEntries(Object.entries(options).filter(([key]) => keeps(key)));
+}

@@ -1,0 +1,47 @@
+/** A host without systemd or root: all files are in one folder, and the operator starts and stops the member. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '#core/base/thrown.ts';
+import { lockIdle } from '#member/offline/idle-directory.ts';
+import { hasData } from './files.ts';
+import { layoutOf, shellWord, type Host } from './host.ts';
+import type { Reporter } from './steps.ts';
+
+/** A member that was removed from its cluster exits by itself. */
+const EXIT_WAIT_MS = 15_000;
+
+export function folderHost(dir: string, program: readonly string[], report: Reporter): Host {
+  const layout = layoutOf(dir, join(dir, 'data'));
+  const commandOf = (...words: string[]): string => [...program, ...words].map(shellWord).join(' ');
+  return {
+    layout,
+    program,
+    isManaged: false,
+    logHint: "read the member's log",
+    serviceUser: () => undefined,
+    installService: () => {},
+    installRenewalTimer: () =>
+      report.note(`No timer renews the certificates. Run daily: ${commandOf('certs', 'renew', '--if-due', '--dir', dir)}`),
+    start: () => {
+      const variables = existsSync(layout.environmentFile) ? `set -a; . ${shellWord(layout.environmentFile)}; ` : '';
+      report.note(`Start the member, unless it runs: ${variables}${commandOf(`--config-file=${layout.configFile}`)}`);
+    },
+    stop: (dataDir) => awaitExit(dataDir, report),
+    isFailing: () => false,
+    isClockSynchronized: () => undefined,
+  };
+}
+
+async function awaitExit(dataDir: string, report: Reporter): Promise<void> {
+  const deadlineMs = performance.now() + EXIT_WAIT_MS;
+  for (let attempt = 0; hasData(dataDir); attempt++) {
+    try {
+      return lockIdle({ dataDir, walDir: '' }, 'stop the member, and run this command again').release();
+    } catch (error) {
+      if (performance.now() > deadlineMs) throw new Error(messageOf(error), { cause: error });
+      if (attempt === 0) report.note('Stop the member, unless it exits by itself.');
+      await sleep(200);
+    }
+  }
+}

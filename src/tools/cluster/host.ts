@@ -1,0 +1,76 @@
+/** The machine that a command sets up: where its files are, who runs the member, and what starts it. */
+import { join } from 'node:path';
+
+export interface Owner {
+  readonly uid: number;
+  readonly gid: number;
+}
+
+export interface Layout {
+  readonly configDir: string;
+  readonly configFile: string;
+  /** Outside `pkiDir`, and never readable by the service's user. */
+  readonly caKey: string;
+  readonly pkiDir: string;
+  readonly caCertificates: string;
+  readonly backupKey: string;
+  /** The variables that the backup needs, such as S3 credentials. */
+  readonly environmentFile: string;
+  /** Copies of the client certificates that were issued here. */
+  readonly clientsDir: string;
+  readonly recordFile: string;
+  /** Unless the configuration file names another. */
+  readonly dataDir: string;
+}
+
+/** Every method is idempotent. */
+export interface Host {
+  readonly layout: Layout;
+  /** The command line that runs quorate. */
+  readonly program: readonly string[];
+  /** False in a folder, where the operator starts the member, and the machine may hold other members. */
+  readonly isManaged: boolean;
+  /** Where the operator finds the member's log. */
+  readonly logHint: string;
+  /** Creates the service's user if it is missing. undefined: the member runs as the current user. */
+  serviceUser(): Owner | undefined;
+  /** `backupDir`: a folder that the service must be able to write. */
+  installService(backupDir: string | undefined): void;
+  installRenewalTimer(): void;
+  /** Starts the member now and at boot. Does not wait until it serves. */
+  start(): void;
+  /** Stops the member, and keeps it from starting at boot. */
+  stop(dataDir: string): Promise<void>;
+  /** Whether the member has exited repeatedly since `start`. */
+  isFailing(): boolean;
+  /** undefined if that is unknown. */
+  isClockSynchronized(): boolean | undefined;
+}
+
+export function layoutOf(configDir: string, dataDir: string): Layout {
+  const pkiDir = join(configDir, 'pki');
+  return {
+    configDir,
+    configFile: join(configDir, 'quorate.yaml'),
+    caKey: join(configDir, 'ca.key'),
+    pkiDir,
+    caCertificates: join(pkiDir, 'ca.crt'),
+    backupKey: join(pkiDir, 'backup.key'),
+    environmentFile: join(configDir, 'backup.env'),
+    clientsDir: join(configDir, 'clients'),
+    recordFile: join(configDir, 'operation.json'),
+    dataDir,
+  };
+}
+
+export const ROLES = ['server', 'peer', 'client'] as const;
+export type Role = (typeof ROLES)[number];
+
+export function pairOf({ pkiDir }: Layout, role: Role): { readonly cert: string; readonly key: string } {
+  return { cert: join(pkiDir, `${role}.crt`), key: join(pkiDir, `${role}.key`) };
+}
+
+/** A word as a POSIX shell reads it. */
+export function shellWord(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}

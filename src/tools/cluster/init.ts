@@ -1,0 +1,87 @@
+/**
+ * `init`: the first member of a new cluster.
+ *
+ * The command bootstraps the data directory itself, once. The server never runs with `initial-cluster-state: new`.
+ */
+import { randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { redactUrl } from '#core/base/redact-url.ts';
+import { listWithin } from '#member/restore/list-within.ts';
+import { hasData, rename } from './files.ts';
+import { clientUrlOf, peerUrlOf } from './machine.ts';
+import { checkDiskSpace, checkPorts } from './preflight.ts';
+import { readRecord, writeRecord } from './record.ts';
+import { backupUrlOf } from './settings.ts';
+import type { Setup } from './setup.ts';
+import { runSteps, type Step } from './steps.ts';
+
+const LIST_TIMEOUT_MS = 60_000;
+
+/** Creates the data directory of a cluster with one member. */
+export type Bootstrap = (dataDir: string, name: string, peerUrl: string, token: string) => Promise<void>;
+
+export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
+  const { context, machine, dataDir, stagedDir } = setup;
+  const { host } = context;
+  const isBootstrapped = checkMachine(setup);
+  if (!isBootstrapped) {
+    await checkPorts(context, machine);
+    checkDiskSpace(dataDir, 0);
+  }
+  const preparation: Step[] = [
+    ...setup.backupSteps().map((step) => ({ ...step, run: () => checkNewBackup(setup, step) })),
+    setup.certificatesStep(),
+    {
+      name: 'Write the configuration',
+      run: () => {
+        writeRecord(host.layout, { operation: 'init' });
+        setup.writeConfiguration([]);
+      },
+    },
+    {
+      name: 'Create the data directory',
+      run: async () => {
+        await setup.stage(() => bootstrap(stagedDir, machine.name, peerUrlOf(machine), randomUUID()));
+        writeRecord(host.layout, { operation: 'init', isBootstrapped: true });
+      },
+    },
+  ];
+  const start: Step = {
+    name: 'Start the member',
+    run: async () => {
+      if (!hasData(dataDir)) rename(stagedDir, dataDir);
+      host.start();
+      if (host.isManaged) await setup.awaitServing();
+    },
+  };
+  const intent = isBootstrapped
+    ? `The cluster exists already. ${host.layout.configFile} stays as it is, whatever the options.`
+    : `Creating a cluster with the member ${machine.name} at ${clientUrlOf(machine)}.`;
+  await runSteps(context, intent, isBootstrapped ? [start] : [...preparation, start]);
+}
+
+/** Returns whether an earlier run has created the cluster. */
+function checkMachine({ context, machine, installed, dataDir, stagedDir }: Setup): boolean {
+  const { layout } = context.host;
+  const record = readRecord(layout);
+  if (record?.operation === 'init' && record.isBootstrapped === true) {
+    if (!hasData(dataDir) && !existsSync(stagedDir)) {
+      throw new Error(
+        `the cluster that was created here has lost ${dataDir}: ` +
+          'use `quorate join --replace` if it still serves, and otherwise `quorate recover`',
+      );
+    }
+    if (installed?.machine.name === machine.name && installed.peerUrl === peerUrlOf(machine)) return true;
+  } else if (!hasData(dataDir) && (installed === undefined || record?.operation === 'init')) return false;
+  throw new Error(
+    `this machine already has another member: to begin a new cluster, stop it and move ${layout.configDir} and ${dataDir} away`,
+  );
+}
+
+/** An empty cluster would become the newest state of an existing backup. */
+async function checkNewBackup({ settings }: Setup, probe: Step): Promise<void> {
+  await probe.run();
+  const url = backupUrlOf(settings) ?? '';
+  if ((await listWithin(url, LIST_TIMEOUT_MS)).length === 0) return;
+  throw new Error(`${redactUrl(url)} holds a backup: restore it with \`quorate recover\`, or give another --backup-to`);
+}

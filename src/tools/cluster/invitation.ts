@@ -1,0 +1,52 @@
+/** An invitation holds everything that a new member needs, including the CA's key. No message may quote it. */
+import { requireInstalled } from './config-file.ts';
+import { checkAddress, checkName, checkPort, type MachineChoice } from './machine.ts';
+import { readRecord } from './record.ts';
+import { completeSettings, installedSettings, mergeSettings } from './settings.ts';
+import type { ClusterSettings, SettingsChoice } from './settings.ts';
+import { briefly, observeQuorum, retry, type Context } from './steps.ts';
+import { endpointsOf } from './view.ts';
+import { Authority } from './authority.ts';
+
+const KIND = 'quorate-invitation-1';
+
+export interface Invitation {
+  readonly kind: typeof KIND;
+  readonly clusterId: string;
+  readonly endpoints: readonly string[];
+  /** What it leaves open, `join` chooses on the new machine. */
+  readonly machine: MachineChoice;
+  readonly settings: ClusterSettings;
+}
+
+/** Changes nothing. */
+export async function invite(context: Context, machine: MachineChoice, given: SettingsChoice): Promise<Invitation> {
+  const { layout } = context.host;
+  if (machine.name !== undefined) checkName(machine.name);
+  if (machine.address !== undefined) checkAddress(machine.address);
+  if (machine.port !== undefined) checkPort(machine.port);
+  const installed = requireInstalled(layout);
+  const choice = mergeSettings(given, installedSettings(layout, installed));
+  const settings = completeSettings(choice, `copy it to ${layout.caKey}, or give --ca-key`);
+  const { certificate } = new Authority(settings.caCertificates, settings.caKey);
+  const endpoints = [installed.clientUrl, ...(readRecord(layout)?.endpoints ?? [])];
+  const view = await retry(briefly(context), () => observeQuorum(context.connect(), endpoints));
+  context.report.warn(
+    `the invitation holds the key of the CA ${certificate.subject}, so it is a permanent root credential. ` +
+      'Copy it only over a secure channel',
+  );
+  return { kind: KIND, clusterId: view.clusterId, endpoints: endpointsOf(view.members), machine, settings };
+}
+
+export function parseInvitation(text: string): Invitation {
+  let found: Partial<Invitation> | null = null;
+  try {
+    found = JSON.parse(text) as Partial<Invitation> | null;
+  } catch {
+    // The parser's message would quote the text.
+  }
+  const { kind, clusterId, endpoints, machine, settings } = found ?? {};
+  const hasTexts = [clusterId, settings?.caCertificates, settings?.caKey].every((each) => typeof each === 'string');
+  if (kind === KIND && hasTexts && Array.isArray(endpoints) && machine) return found as Invitation;
+  throw new Error('this is not a complete invitation of this release: create one with `quorate invite`');
+}

@@ -1,0 +1,226 @@
+/**
+ * `join`: adds this machine as a learner, and promotes it once it has caught up.
+ *
+ * A learner does not count towards the quorum, so nothing before the promotion can harm the cluster. Every change of the
+ * membership is decided anew from a linearizable list, which makes a repeated request and a second run safe.
+ */
+import { readFileSync } from 'node:fs';
+import { humanSize } from '#core/base/human-size.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import { hasData, treeBytes } from './files.ts';
+import { pairOf } from './host.ts';
+import { joinRecordOf, planJoin, type Joiner, type JoinPlan } from './join-plan.ts';
+import { clientUrlOf, peerUrlOf } from './machine.ts';
+import { acceptsConnections, checkDiskSpace, checkInbound, checkPorts } from './preflight.ts';
+import { readRecord, writeRecord, type JoinRecord } from './record.ts';
+import type { Setup } from './setup.ts';
+import { briefly, observeQuorum, Refusal, retry, runSteps, type Step } from './steps.ts';
+import { endpointsOf, labelOf, leaderOf, servingVoters } from './view.ts';
+import type { ClusterApi, ClusterView, MemberView } from './view.ts';
+
+export interface JoinTarget {
+  readonly endpoints: readonly string[];
+  /** undefined without an invitation. */
+  readonly clusterId: string | undefined;
+  readonly replace: string | undefined;
+}
+
+/** Resolves to the cluster with the new voter. */
+export async function join(setup: Setup, { endpoints, clusterId, replace }: JoinTarget): Promise<ClusterView> {
+  const { context } = setup;
+  const api = context.connect(await setup.temporaryCredentials());
+  const view = await retry(briefly(context), () => observeQuorum(api, endpoints, clusterId));
+  const record = joinRecordOf(view, readRecord(context.host.layout), joinerOf(setup), replace);
+  return new Join(setup, api, view, record).run();
+}
+
+function joinerOf({ machine, installed, dataDir }: Setup): Joiner {
+  const formerPeerUrl = installed?.peerUrl;
+  return { name: machine.name, peerUrl: peerUrlOf(machine), formerPeerUrl, hasData: hasData(dataDir) };
+}
+
+class Join {
+  readonly #setup: Setup;
+  readonly #api: ClusterApi;
+  /** The latest view with a quorum. */
+  #view: ClusterView;
+  #record: JoinRecord;
+
+  constructor(setup: Setup, api: ClusterApi, view: ClusterView, record: JoinRecord) {
+    this.#setup = setup;
+    this.#api = api;
+    this.#view = view;
+    this.#record = record;
+  }
+
+  async run(): Promise<ClusterView> {
+    const { context, machine } = this.#setup;
+    const plan = await retry(briefly(context), () => this.#plan());
+    if (plan.self?.isLearner !== false) await this.#checkMachine(plan);
+    const replacing = plan.lost === undefined ? '' : `, in place of ${labelOf(plan.lost)} (${plan.lost.id})`;
+    const intent = `Adding ${machine.name} at ${clientUrlOf(machine)} to cluster ${this.#view.clusterId}${replacing}.`;
+    try {
+      if (plan.self?.isLearner !== false) await runSteps(context, intent, this.#steps(plan));
+      else await runSteps(context, `${machine.name} is a voter already.`, [{ name: 'Start the member', run: () => context.host.start() }]);
+    } catch (error) {
+      await this.#withdraw().catch((cause: unknown) =>
+        context.report.warn(`the learner may remain, and a second run adopts it: ${messageOf(cause)}`),
+      );
+      throw error;
+    }
+    this.#view = await this.#setup.awaitServing();
+    this.#update({ isDone: true });
+    return this.#view;
+  }
+
+  #steps({ lost, ownsData }: JoinPlan): Step[] {
+    const setup = this.#setup;
+    const clears = !ownsData && (setup.installed !== undefined || hasData(setup.dataDir));
+    return [
+      ...setup.backupSteps(),
+      ...(clears ? [{ name: 'Set the old data aside', run: () => this.#clear() }] : []),
+      setup.certificatesStep(),
+      ...(lost === undefined ? [] : [{ name: `Remove ${labelOf(lost)}`, run: () => this.#removeLost() }]),
+      { name: 'Add a learner', run: () => this.#add() },
+      { name: 'Check that the voters reach this machine', run: () => this.#checkInbound() },
+      { name: 'Start the member', run: () => this.#start() },
+      { name: 'Catch up', run: () => this.#catchUp() },
+      { name: 'Promote the learner', run: () => this.#promote() },
+    ];
+  }
+
+  async #checkMachine({ ownsData }: JoinPlan): Promise<void> {
+    const { context, machine, installed, dataDir } = this.#setup;
+    const voters = servingVoters(this.#view);
+    if (!ownsData) checkDiskSpace(dataDir, Math.max(...voters.map(({ state }) => state.databaseBytes)));
+    if (installed === undefined) await checkPorts(context, machine);
+    else if (!ownsData) {
+      const own = await this.#api.observe([installed.clientUrl]).catch(() => undefined);
+      if (own?.hasQuorum === true) {
+        throw new Refusal(
+          `this machine's member serves in cluster ${own.clusterId}: run \`quorate leave\`, or stop the member if that cluster is obsolete`,
+        );
+      }
+    }
+    for (const voter of voters) {
+      await Promise.any(voter.peerUrls.map((url) => this.#api.reachPeer(url))).catch((error: AggregateError) => {
+        throw new Refusal(`cannot reach the peer port of ${labelOf(voter)}: ${error.errors.map(messageOf).join('; ')}`);
+      });
+    }
+  }
+
+  async #clear(): Promise<void> {
+    await this.#setup.setDataAside();
+    await checkPorts(this.#setup.context, this.#setup.machine);
+  }
+
+  #removeLost(): Promise<void> {
+    this.#update({});
+    return retry(this.#setup.context, async () => {
+      const { lost } = await this.#plan();
+      if (lost !== undefined) await this.#api.remove(leaderOf(this.#view).state.url, lost.id);
+    });
+  }
+
+  /** Waits while the cluster has another learner, so that concurrent joins take turns. */
+  async #add(): Promise<void> {
+    const { context, machine } = this.#setup;
+    await retry(context, async () => {
+      if ((await this.#plan()).self !== undefined) return;
+      const learner = this.#view.members.find(({ isLearner }) => isLearner);
+      if (learner !== undefined) {
+        const label = labelOf(learner);
+        throw new Error(`the cluster has the learner ${label}: let it finish, or run \`quorate leave --name ${label}\``);
+      }
+      this.#update({ hasAdded: true, hasPromoted: false, isDone: false });
+      await this.#api.addLearner(leaderOf(this.#view).state.url, peerUrlOf(machine));
+    });
+    await retry(context, () => this.#self());
+  }
+
+  async #checkInbound(): Promise<void> {
+    const { context, machine, settings } = this.#setup;
+    // An earlier run has passed this step, and started the member.
+    if (this.#setup.installed !== undefined && (await acceptsConnections(peerUrlOf(machine)))) return;
+    const { cert, key } = pairOf(context.host.layout, 'peer');
+    const credentials = { ca: settings.caCertificates, cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
+    await checkInbound(context, machine, credentials, servingVoters(this.#view));
+  }
+
+  async #start(): Promise<void> {
+    const { context } = this.#setup;
+    const self = await retry(context, () => this.#self());
+    this.#setup.writeConfiguration(this.#view.members.filter((member) => member !== self));
+    context.host.start();
+  }
+
+  /** The servers would promote a learner that has received 90% of the log, and has applied none of it. */
+  async #catchUp(): Promise<void> {
+    const { context, machine, dataDir } = this.#setup;
+    const { id } = await retry(context, () => this.#self());
+    const { commitIndex } = await retry(context, async () => leaderOf(await this.#observe()).state);
+    let best = { bytes: 0, appliedIndex: 0 };
+    await retry(context, async (progressed) => {
+      this.#setup.checkRunning();
+      const status = await this.#api.status(clientUrlOf(machine)).catch(messageOf);
+      if (typeof status === 'object' && status.memberId !== id)
+        throw new Refusal(`another member (${status.memberId}) responds at ${status.url}: stop it`);
+      const now = { bytes: treeBytes(dataDir), appliedIndex: typeof status === 'object' ? status.appliedIndex : 0 };
+      if (now.appliedIndex >= commitIndex) return;
+      if (now.bytes > best.bytes || now.appliedIndex > best.appliedIndex) progressed();
+      best = { bytes: Math.max(best.bytes, now.bytes), appliedIndex: Math.max(best.appliedIndex, now.appliedIndex) };
+      if (typeof status === 'string' && now.bytes === 0) throw new Error(`the member does not run: ${status}`);
+      throw new Error(`${humanSize(now.bytes)} stored, ${now.appliedIndex} of ${commitIndex} entries applied`);
+    });
+  }
+
+  #promote(): Promise<void> {
+    return retry(this.#setup.context, async () => {
+      const self = await this.#self();
+      if (!self.isLearner) return;
+      if (self.state === undefined) throw new Error(`the learner does not respond: ${self.problem}`);
+      const { url } = leaderOf(this.#view).state;
+      this.#update({ hasPromoted: true });
+      await this.#api.promote(url, self.id);
+    });
+  }
+
+  /** After a failure, removes this command's learner, and stops it only then. */
+  async #withdraw(): Promise<void> {
+    const { context, machine, dataDir } = this.#setup;
+    if (this.#record.hasAdded !== true || this.#record.isDone === true) return;
+    if (this.#record.hasPromoted === true) throw new Error('its promotion was requested');
+    const { members } = await this.#observe();
+    const self = members.find(({ peerUrls }) => peerUrls.includes(peerUrlOf(machine)));
+    if (self?.isLearner !== true) return;
+    await this.#api.remove(leaderOf(this.#view).state.url, self.id);
+    this.#update({ hasAdded: false });
+    context.report.note(`Removed the learner ${self.id}.`);
+    await context.host.stop(dataDir);
+  }
+
+  async #observe(): Promise<ClusterView> {
+    this.#view = await observeQuorum(this.#api, this.#endpoints(), this.#view.clusterId);
+    return this.#view;
+  }
+
+  async #plan(): Promise<JoinPlan> {
+    return planJoin(await this.#observe(), this.#record, joinerOf(this.#setup));
+  }
+
+  async #self(): Promise<MemberView> {
+    const { self } = await this.#plan();
+    if (self === undefined) throw new Refusal('the learner has been removed from the cluster: run this command again');
+    return self;
+  }
+
+  /** Advertised URLs may be unreachable from here, so those that responded come first. */
+  #endpoints(): string[] {
+    return [...new Set([...servingVoters(this.#view).map(({ state }) => state.url), ...endpointsOf(this.#view.members)])];
+  }
+
+  #update(change: Partial<JoinRecord>): void {
+    this.#record = { ...this.#record, ...change };
+    writeRecord(this.#setup.context.host.layout, { ...this.#record, endpoints: this.#endpoints() });
+  }
+}

@@ -1,0 +1,83 @@
+/** Checks of this machine and of its network. */
+import { once } from 'node:events';
+import { existsSync, statfsSync } from 'node:fs';
+import { createServer as createHttpsServer } from 'node:https';
+import { connect, createServer } from 'node:net';
+import { dirname } from 'node:path';
+import { humanSize } from '#core/base/human-size.ts';
+import { codeOf, messageOf } from '#core/base/thrown.ts';
+import { spaceOf } from '#adapters/platform/volume.ts';
+import { hostAndPort, listenHostOf, peerUrlOf, type Machine } from './machine.ts';
+import { retry, type Context } from './steps.ts';
+import { labelOf, type Credentials, type ListedMember } from './view.ts';
+
+/** The WAL's first segments, and the member's reserve. */
+const BASE_BYTES = 512 * 1024 ** 2;
+const CONNECT_TIMEOUT_MS = 3000;
+const INBOUND_TIMEOUT_MS = 30_000;
+
+export async function checkPorts({ host }: Context, machine: Machine): Promise<void> {
+  const { port } = machine;
+  for (const address of new Set([listenHostOf(machine), ...(host.isManaged ? ['127.0.0.1'] : [])])) {
+    for (const each of [port, port + 1, port + 2]) {
+      const server = createServer();
+      await once(server.listen(each, address), 'listening').catch((error: unknown) => {
+        if (codeOf(error) === 'EADDRNOTAVAIL')
+          throw new Error(`${address} is not an address of this machine: correct --address`);
+        throw new Error(`cannot listen on ${address} port ${each} (${String(codeOf(error))}): free it, or give --port`);
+      });
+      await once(server.close(), 'close');
+    }
+  }
+}
+
+/** A member briefly holds two copies of a database that it receives or restores. */
+export function checkDiskSpace(dataDir: string, databaseBytes: number): void {
+  let dir = dataDir;
+  while (!existsSync(dir)) dir = dirname(dir);
+  const freeBytes = spaceOf(statfsSync(dir))?.freeBytes ?? Infinity;
+  const neededBytes = BASE_BYTES + 2 * databaseBytes;
+  if (freeBytes < neededBytes)
+    throw new Error(`${dir} has ${humanSize(freeBytes)} free, and the member needs ${humanSize(neededBytes)}`);
+}
+
+/** Whether anything listens there. Unlike a request, this also finds a member whose certificates have expired. */
+export async function acceptsConnections(url: string): Promise<boolean> {
+  if (!/^https?:/.test(url)) return false;
+  const socket = connect(hostAndPort(url));
+  try {
+    await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
+    return true;
+  } catch {
+    return false;
+  } finally {
+    socket.destroy();
+  }
+}
+
+/** Listens on the peer port until each of the voters, which dial a learner once it is added, has sent a request. */
+export async function checkInbound(
+  context: Context,
+  machine: Machine,
+  credentials: Credentials,
+  voters: readonly ListedMember[],
+): Promise<void> {
+  const seen = new Set<unknown>();
+  let tlsError = '';
+  const server = createHttpsServer({ ...credentials, requestCert: true, allowPartialTrustChain: true }, (request) => {
+    seen.add(request.headers['x-server-from']);
+    request.socket.destroy();
+  }).on('tlsClientError', (error) => (tlsError = ` (a TLS handshake failed: ${messageOf(error).trim()})`));
+  const host = listenHostOf(machine);
+  // Without a host, Node listens on IPv4 and IPv6, as the member does on 0.0.0.0.
+  await once(server.listen({ port: machine.port + 1, ...(host !== '0.0.0.0' && { host }) }), 'listening');
+  try {
+    await retry({ ...context, timeoutMs: Math.min(context.timeoutMs, INBOUND_TIMEOUT_MS) }, () => {
+      const missing = voters.filter(({ id }) => !seen.has(id)).map(labelOf);
+      if (missing.length === 0) return Promise.resolve();
+      throw new Error(`${missing.join(', ')} cannot reach ${peerUrlOf(machine)}${tlsError}: check the firewall`);
+    });
+  } finally {
+    server.close().closeAllConnections();
+  }
+}

@@ -1,0 +1,55 @@
+/** The facts of this machine's last operation that a second run could not observe. Each is written before its action. */
+import { readText, SECRET, writeFile } from './files.ts';
+import type { Layout } from './host.ts';
+import type { ListedMember } from './view.ts';
+
+export interface InitRecord {
+  readonly operation: 'init';
+  /** The cluster's data directory is complete. Another one is never created. */
+  readonly isBootstrapped?: boolean;
+}
+
+export interface JoinRecord {
+  readonly operation: 'join';
+  readonly clusterId: string;
+  /** What --replace was resolved to. The replacement may have the same name. */
+  readonly replaced?: { readonly name: string; readonly id: string } | undefined;
+  /** The learner at this machine's peer URL is this command's own. */
+  readonly hasAdded?: boolean;
+  /** A promotion may commit at any later time, so the member is no longer removed after a failure. */
+  readonly hasPromoted?: boolean;
+  readonly isDone?: boolean;
+}
+
+export interface LeaveRecord {
+  readonly operation: 'leave';
+}
+
+export interface RecoverRecord {
+  readonly operation: 'recover';
+  /** The state in the new data directory, and the voters of its old cluster. */
+  readonly source: string;
+  readonly revision: number;
+  readonly voters: readonly ListedMember[];
+  /** Where the old data goes, if there is any. */
+  readonly asideDir?: string | undefined;
+  readonly isDone?: boolean;
+}
+
+export type OperationRecord = (InitRecord | JoinRecord | LeaveRecord | RecoverRecord) & {
+  /** The voters' client URLs, for commands that run while this machine's member is down. */
+  readonly endpoints?: readonly string[];
+};
+
+export function readRecord({ recordFile }: Layout): OperationRecord | undefined {
+  const text = readText(recordFile);
+  try {
+    return text === undefined ? undefined : (JSON.parse(text) as OperationRecord);
+  } catch (error) {
+    throw new Error(`${recordFile} is damaged: move it away`, { cause: error });
+  }
+}
+
+export function writeRecord({ recordFile }: Layout, record: OperationRecord): void {
+  writeFile(recordFile, `${JSON.stringify(record, undefined, 2)}\n`, SECRET);
+}

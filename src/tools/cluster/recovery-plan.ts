@@ -1,0 +1,60 @@
+/** The decisions of `recover`: which state to start from, and whether the old cluster is gone. */
+import { labelOf, type ListedMember } from './view.ts';
+
+export const BACKUP = 'backup';
+
+/** A surviving data directory, or the backup. */
+export interface Candidate {
+  /** A directory's path, or BACKUP. */
+  readonly source: string;
+  /** undefined if it cannot be read. */
+  readonly revision: number | undefined;
+  /** What it holds, or why it cannot be read. */
+  readonly detail: string;
+  readonly generation?: string | undefined;
+}
+
+export interface Survey {
+  readonly candidates: readonly Candidate[];
+  /** The source with the newest state. undefined if the states cannot be ordered. */
+  readonly newest: string | undefined;
+}
+
+/** `from` is the operator's choice. Returns undefined if the operator must choose. */
+export function chooseCandidate({ candidates, newest }: Survey, from: string | undefined): Candidate | undefined {
+  const chosen = candidates.find(({ source }) => source === (from ?? newest));
+  if (from !== undefined && chosen?.revision === undefined)
+    throw new Error(`cannot recover from ${from}: ${chosen?.detail ?? 'it is not among the surviving states'}`);
+  return chosen;
+}
+
+/** What a recovery from `candidate` would lose. Revisions are comparable only within one history. */
+export function lossOf({ source, revision }: Candidate, { candidates, newest }: Survey): string {
+  const best = candidates.find((each) => each.source === newest)?.revision;
+  if (revision === undefined || best === undefined) return 'unknown';
+  if (source === newest || revision === best) return `any write after revision ${revision}`;
+  return revision < best ? `revisions ${revision + 1} to ${best}, and any later write` : `what only ${newest} holds`;
+}
+
+export interface OldVoter extends ListedMember {
+  /** One of its ports accepts connections. */
+  readonly responds: boolean;
+}
+
+/**
+ * Silence does not tell a partition from a loss, so only the operator can declare a voter gone.
+ * `others` are the old cluster's voters on other machines.
+ */
+export function recoveryObstacles(others: readonly OldVoter[], gone: readonly string[]): string[] {
+  const unnamed = others.filter(({ id, name, responds }) => !responds && !gone.includes(name) && !gone.includes(id));
+  const responding = others.filter(({ responds }) => responds).map(labelOf);
+  return [
+    ...responding.map(
+      (label) =>
+        `${label} still responds, and may hold a newer state: stop it, and compare its directory with \`quorate recover\``,
+    ),
+    ...(unnamed.length === 0
+      ? []
+      : [`unreachable voters may only be cut off: make sure that they are off, and add --gone ${unnamed.map(labelOf).join()}`]),
+  ];
+}

@@ -1,0 +1,103 @@
+/** What all members of a cluster share: the CA, the options, and what the backup needs. */
+import { randomBytes } from 'node:crypto';
+import { Authority, newKey } from './authority.ts';
+import { sharedOptions, type Installed, type Options } from './config-file.ts';
+import { readBytes, readText } from './files.ts';
+import type { Layout } from './host.ts';
+
+/** What the S3 store reads. A profile or a credentials file is left out, because the service's user has no home. */
+const BACKUP_VARIABLE =
+  /^(?:AWS_(?:ACCESS_KEY_ID|SECRET_ACCESS_KEY|SESSION_TOKEN|(?:DEFAULT_)?REGION|ENDPOINT_URL(?:_S3)?|CA_BUNDLE|EC2_METADATA_DISABLED)|(?:HTTPS?|NO)_PROXY|(?:https?|no)_proxy)$/;
+
+export type Environment = Readonly<Record<string, string>>;
+
+export interface ClusterSettings {
+  /** In PEM. There are two certificates during a rotation. */
+  readonly caCertificates: string;
+  readonly caKey: string;
+  readonly options: Options;
+  /** In base64. */
+  readonly backupKey?: string | undefined;
+  readonly environment: Environment;
+}
+
+export type SettingsChoice = { readonly [Key in keyof ClusterSettings]?: ClusterSettings[Key] | undefined };
+
+/** The first of the choices that sets a field, an option or a variable wins. */
+export function mergeSettings(...choices: readonly SettingsChoice[]): SettingsChoice {
+  const first = (key: 'caCertificates' | 'caKey' | 'backupKey'): string | undefined =>
+    choices.find((choice) => choice[key] !== undefined)?.[key];
+  const merged = (key: 'options' | 'environment'): Options =>
+    Object.fromEntries(choices.toReversed().flatMap((choice) => Object.entries(choice[key] ?? {})));
+  const options = sharedOptions(merged('options'));
+  const backupUrl = backupUrlOf({ options });
+  return {
+    caCertificates: first('caCertificates'),
+    caKey: first('caKey'),
+    options,
+    backupKey: backupUrl === undefined ? undefined : first('backupKey'),
+    environment: backupUrl?.startsWith('s3:') === true ? backupVariables(merged('environment')) : {},
+  };
+}
+
+/** Throws with `advice` if the CA is incomplete. */
+export function completeSettings(choice: SettingsChoice, advice: string): ClusterSettings {
+  const { caCertificates, caKey, options = {}, backupKey, environment = {} } = choice;
+  if (caCertificates === undefined || caKey === undefined)
+    throw new Error(`the CA's ${caKey === undefined ? 'key' : 'certificate'} is missing: ${advice}`);
+  return { caCertificates, caKey, options, backupKey, environment };
+}
+
+/** Adds a CA and a backup key, where a new cluster was given none. */
+export async function withNewKeys(choice: SettingsChoice): Promise<SettingsChoice> {
+  const hasBackup = backupUrlOf(choice) !== undefined;
+  const backupKey = choice.backupKey ?? (hasBackup ? btoa(randomBytes(32).toString('hex')) : undefined);
+  return { ...choice, backupKey, ...(choice.caCertificates === undefined && (await newCa(choice.caKey))) };
+}
+
+export async function newCa(caKey: string = newKey()): Promise<Pick<ClusterSettings, 'caCertificates' | 'caKey'>> {
+  // Verifiers find an issuer by its name, so the two CAs of a rotation need different names.
+  const { certificate } = await Authority.create(`quorate-ca-${randomBytes(4).toString('hex')}`, caKey);
+  return { caCertificates: certificate.toString(), caKey };
+}
+
+export function installedSettings(layout: Layout, installed: Installed | undefined): SettingsChoice {
+  const keyFile = installed === undefined ? layout.backupKey : installed.options['backup-key-file'];
+  const backupKey = typeof keyFile === 'string' && keyFile !== '' ? readBytes(keyFile) : undefined;
+  // Going on without it would make other members write an unencrypted backup.
+  if (installed !== undefined && keyFile && backupKey === undefined)
+    throw new Error(`the backup-key-file of ${layout.configFile} is missing: put it back`);
+  return {
+    caCertificates: readText(layout.caCertificates),
+    caKey: readText(layout.caKey),
+    options: installed?.options,
+    backupKey: backupKey?.toString('base64'),
+    environment: parseEnvironment(readText(layout.environmentFile) ?? ''),
+  };
+}
+
+export function backupUrlOf({ options }: SettingsChoice): string | undefined {
+  const url = options?.['backup-to'];
+  return typeof url === 'string' && url !== '' ? url : undefined;
+}
+
+function backupVariables(all: Options): Environment {
+  const entries = Object.entries(all).filter(([name, value]) => BACKUP_VARIABLE.test(name) && typeof value === 'string');
+  return Object.fromEntries(entries) as Environment;
+}
+
+/** Both systemd and a shell read this format. */
+export function environmentText(environment: Environment): string {
+  const lines = Object.entries(environment).map(([name, value]) => `${name}="${value.replaceAll(/["$\\`]/g, '\\$&')}"\n`);
+  return lines.join('');
+}
+
+export function parseEnvironment(text: string): Environment {
+  const lines = text.matchAll(/^(\w+)=(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|(.*))$/gm);
+  return Object.fromEntries(
+    Array.from(lines, ([, name = '', double, single, plain = '']) => [
+      name,
+      double?.replaceAll(/\\(["$\\`])/g, '$1') ?? single ?? plain,
+    ]),
+  );
+}

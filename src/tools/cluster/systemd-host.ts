@@ -1,0 +1,87 @@
+/** A host with systemd, on which the command runs as root. The paths are those of deploy/systemd. */
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { PUBLIC, replaceFile, writeFile } from './files.ts';
+import { layoutOf, type Host, type Owner } from './host.ts';
+import { MEMBER_UNIT, memberDropIn, RENEWAL_TIMER, renewalUnit, SERVICE_USER } from './units.ts';
+
+const UNIT_DIR = '/etc/systemd/system';
+const UNIT = 'quorate.service';
+const TIMER = 'quorate-certs.timer';
+/** A backup folder on a shared file system needs the same ID on every machine. */
+const SERVICE_UID = '2379';
+const RESTARTS_MAX = 3;
+/** The unit's ProtectHome and PrivateTmp hide these. */
+const HIDDEN = /^\/(?:root|home|run\/user|tmp|var\/tmp)\//;
+
+export function hasSystemd(): boolean {
+  return process.getuid?.() === 0 && existsSync('/run/systemd/system');
+}
+
+export function systemdHost(program: readonly string[]): Host {
+  const layout = layoutOf('/etc/quorate', '/var/lib/quorate/data');
+  const restarts = (): number => Number(run('systemctl', 'show', '--value', '--property=NRestarts', UNIT));
+  let restartsAtStart = 0;
+  return {
+    layout,
+    program,
+    isManaged: true,
+    logHint: 'see `journalctl -u quorate`',
+    serviceUser,
+    installService: (backupDir) => {
+      const hidden = [...program, backupDir ?? ''].find((path) => HIDDEN.test(path));
+      if (hidden !== undefined)
+        throw new Error(`the service cannot see ${hidden}: use a folder such as /opt/quorate or /mnt/backup/quorate`);
+      ensureUnit(UNIT, MEMBER_UNIT);
+      const dropIn = memberDropIn([...program, `--config-file=${layout.configFile}`], layout.environmentFile, backupDir);
+      replaceFile(join(UNIT_DIR, `${UNIT}.d`, 'cluster.conf'), dropIn, PUBLIC);
+      run('systemctl', 'daemon-reload');
+    },
+    installRenewalTimer: () => {
+      ensureUnit('quorate-certs.service', renewalUnit(program));
+      ensureUnit(TIMER, RENEWAL_TIMER);
+      run('systemctl', 'daemon-reload');
+      run('systemctl', 'enable', '--now', TIMER);
+    },
+    start: () => {
+      run('systemctl', 'enable', UNIT);
+      run('systemctl', 'start', '--no-block', UNIT);
+      restartsAtStart = restarts();
+    },
+    stop: () => {
+      if (attempt('systemctl', 'cat', UNIT) !== undefined) run('systemctl', 'disable', '--now', UNIT);
+      return Promise.resolve();
+    },
+    isFailing: () => restarts() >= restartsAtStart + RESTARTS_MAX,
+    isClockSynchronized: () => {
+      const value = attempt('timedatectl', 'show', '--value', '--property=NTPSynchronized');
+      return value === undefined ? undefined : value === 'yes';
+    },
+  };
+}
+
+/** Keeps a unit that the operator has installed or edited. */
+function ensureUnit(name: string, text: string): void {
+  if (!existsSync(join(UNIT_DIR, name))) writeFile(join(UNIT_DIR, name), text, PUBLIC);
+}
+
+function serviceUser(): Owner {
+  if (attempt('id', '-u', SERVICE_USER) === undefined) {
+    const id = attempt('getent', 'passwd', SERVICE_UID) === undefined ? `--uid=${SERVICE_UID}` : '--system';
+    run('useradd', id, '--user-group', '--no-create-home', '--shell=/usr/sbin/nologin', SERVICE_USER);
+  }
+  return { uid: Number(run('id', '-u', SERVICE_USER)), gid: Number(run('id', '-g', SERVICE_USER)) };
+}
+
+function run(command: string, ...args: readonly string[]): string {
+  const { status, stdout, stderr, error } = spawnSync(command, args, { encoding: 'utf8' });
+  if (status !== 0) throw new Error(`\`${command} ${args.join(' ')}\` failed: ${error?.message ?? stderr.trim()}`);
+  return stdout.trim();
+}
+
+/** undefined if the command fails. */
+function attempt(command: string, ...args: readonly string[]): string | undefined {
+  const { status, stdout } = spawnSync(command, args, { encoding: 'utf8' });
+  return status === 0 ? stdout.trim() : undefined;
+}

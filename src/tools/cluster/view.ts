@@ -1,0 +1,92 @@
+/** What the commands know of a running cluster, and how they change it. IDs are hexadecimal. */
+
+export interface ListedMember {
+  readonly id: string;
+  /** Empty until the member has started. */
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  readonly clientUrls: readonly string[];
+  readonly isLearner: boolean;
+}
+
+/** What a member reports of itself. */
+export interface MemberStatus {
+  /** The URL at which it responded. */
+  readonly url: string;
+  readonly memberId: string;
+  readonly clusterId: string;
+  readonly isLeader: boolean;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  readonly databaseBytes: number;
+  readonly etcdVersion: string;
+}
+
+export interface MemberState extends MemberStatus {
+  /** It served a linearizable read, which proves that it has caught up and reaches a quorum. */
+  readonly isServing: boolean;
+  /** Such as `quorate 0.3.0` or `etcd 3.7.5`. */
+  readonly release: string;
+  /** The IDs of the peers that it is connected to. undefined if its metrics cannot be read. */
+  readonly connectedTo: readonly string[] | undefined;
+  readonly clockOffsetMs: number | undefined;
+  readonly certificateExpiresMs: number | undefined;
+}
+
+export interface MemberView extends ListedMember {
+  /** undefined if the member does not respond. */
+  readonly state: MemberState | undefined;
+  /** Why it does not respond or serve. */
+  readonly problem: string | undefined;
+}
+
+export interface ClusterView {
+  readonly clusterId: string;
+  /** If true, the list of members is linearizable. */
+  readonly hasQuorum: boolean;
+  readonly members: readonly MemberView[];
+}
+
+/** Each call goes to the member at `url`. A rejection is a Refusal if a retry cannot succeed. */
+export interface ClusterApi {
+  /** Examines the cluster with this ID, or else that of the first endpoint that responds. Rejects if none does. */
+  observe(endpoints: readonly string[], clusterId?: string): Promise<ClusterView>;
+  status(url: string): Promise<MemberStatus>;
+  /** Rejects unless a peer port accepts this API's certificate from this machine. */
+  reachPeer(peerUrl: string): Promise<void>;
+  addLearner(url: string, peerUrl: string): Promise<void>;
+  promote(url: string, id: string): Promise<void>;
+  remove(url: string, id: string): Promise<void>;
+  moveLeader(leaderUrl: string, id: string): Promise<void>;
+}
+
+/** In PEM. */
+export interface Credentials {
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+export type ServingMember = MemberView & { readonly state: MemberState };
+
+export function labelOf({ name, id }: ListedMember): string {
+  return name || id;
+}
+
+export function votersOf({ members }: ClusterView): MemberView[] {
+  return members.filter(({ isLearner }) => !isLearner);
+}
+
+export function servingVoters(view: ClusterView): ServingMember[] {
+  return votersOf(view).filter((member): member is ServingMember => member.state?.isServing === true);
+}
+
+export function leaderOf(view: ClusterView): ServingMember {
+  const leader = servingVoters(view).find(({ state }) => state.isLeader);
+  if (leader === undefined) throw new Error('no leader responds');
+  return leader;
+}
+
+export function endpointsOf(members: readonly ListedMember[]): string[] {
+  return members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls));
+}

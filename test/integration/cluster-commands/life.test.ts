@@ -1,0 +1,95 @@
+/** One cluster's life under writes, in the folder mode. Each command that changes it is killed at its steps. */
+import { readdirSync, renameSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { TlsWriter } from '../../support/tls-writer.ts';
+import { FolderMachine, WAIT_MS, workDirectory } from './folder-machine.ts';
+
+const SOON = { timeout: WAIT_MS, interval: 1000 };
+
+test('init, join, replace, leave and recover lose no write', { timeout: 1_200_000 }, async () => {
+  const work = workDirectory();
+  const q1 = new FolderMachine(work, 'q1');
+  const q2 = new FolderMachine(work, 'q2', 'localhost');
+  const q3 = new FolderMachine(work, 'q3');
+  const newQ3 = new FolderMachine(work, 'q3');
+  const spare = new FolderMachine(work, 'spare');
+  const backup = `file://${work}/backup`;
+  const voters = async (machine: FolderMachine): Promise<string[]> => {
+    const { members } = JSON.parse((await machine.run('members', '-w', 'json')).out);
+    return members.map(({ name, role, health }: Record<string, string>) => `${name} ${role !== 'learner'} ${health}`);
+  };
+
+  await q1.interrupted('init', ...q1.identity, '--backup-to', backup);
+  await q1.ready();
+  expect(statSync(join(q1.dir, 'ca.key')).mode & 0o777).toBe(0o600);
+  expect(q1.read('quorate.yaml')).toContain('initial-cluster-state: existing');
+  const writer = new TlsWriter([q1, q2, q3, newQ3, spare].map(({ url }) => url), q1.credentials());
+  onTestFinished(() => writer.stop());
+  writer.start();
+
+  const kept = await q1.invite(q2);
+  expect((await q2.interrupted('join', kept)).error).toContain('two voters');
+  expect(await q2.refused('can-stop')).toContain('a quorum needs 2 of 2 voters');
+  await q3.run('join', await q2.invite(q3));
+  expect(q3.read('pki/backup.key')).toBe(q1.read('pki/backup.key'));
+  await q2.run('can-stop', '--wait');
+  expect(await q1.refused('recover', '--apply', '--gone', 'q2,q3')).toContain('serves with a quorum');
+
+  const replace = ['join', await q1.invite(newQ3), '--replace', 'q3'];
+  expect(await newQ3.refused(...replace)).toContain('cannot replace q3: it responds');
+  await q3.kill();
+  expect(await q1.refused('can-stop')).toContain('q3 does not serve');
+  expect(await q1.refused('leave')).toContain('q1 cannot leave');
+  await newQ3.interrupted(...replace);
+  // The replacement has the lost member's name, and is down when the command is repeated.
+  await newQ3.kill();
+  expect((await newQ3.run(...replace)).error).toContain('q3 is a voter already');
+  expect(await voters(q1)).toEqual(['q1 true ok', 'q2 true ok', 'q3 true ok']);
+  await writer.expectNoLoss();
+
+  await Promise.all([q2.kill(), newQ3.kill()]);
+  const plan = await vi.waitFor(() => q1.run('recover'), SOON);
+  expect(plan.out).toContain('add --gone q2,q3');
+  expect(await q1.refused('recover', '--apply', '--gone', 'q2')).toContain('add --gone q3');
+  const lastOld = writer.revision;
+  const recovered = JSON.parse((await q1.interrupted('recover', '--apply', '--gone', 'q2,q3', '-w', 'json')).out);
+  expect(recovered.gone).toEqual(['q2', 'q3']);
+  expect(writer.forgive(recovered.revision, lastOld)).toBeLessThan(5);
+  await writer.expectNoLoss();
+  expect(writer.revision).toBeGreaterThan(1_000_000_000);
+  expect(readdirSync(q1.dir).filter((name) => name.startsWith('data.before-'))).toHaveLength(1);
+
+  // Two old members return together, and form the old cluster again.
+  await writer.stop();
+  for (const machine of [q2, newQ3]) machine.start();
+  await Promise.all([q2.ready(), newQ3.ready()]);
+  const tls = ['cacert=ca.crt', 'cert=client.crt', 'key=client.key'].map((each) => `--${each.replace('=', `=${q1.dir}/pki/`)}`);
+  const report = await q1.refused('doctor', `--endpoints=${q1.url},${q2.url},${newQ3.url}`, ...tls);
+  expect(report.match(/^FAILURE .*leads to another cluster/gm), report).toHaveLength(2);
+  const again = await q1.invite(q2);
+  expect(await q2.refused('join', again)).toContain("this machine's member serves in cluster");
+  await newQ3.kill();
+  await q2.kill();
+  await q2.interrupted('join', again);
+  writer.start();
+  expect((await q1.interrupted('leave')).out).toContain('Voters: q2.');
+  expect(q1.isRunning).toBe(false);
+  await writer.expectNoLoss();
+
+  // The last member loses its disk, and starts no empty cluster.
+  await q2.kill();
+  const lastBeforeLoss = writer.revision;
+  renameSync(join(q2.dir, 'data'), join(work, 'lost'));
+  q2.start();
+  await vi.waitFor(() => expect(q2.isRunning).toBe(false), SOON);
+  expect(q2.log).toContain('failed to start');
+  rmSync(q2.dir, { recursive: true });
+  expect(await q2.refused('init', ...q2.identity, '--backup-to', backup)).toContain('holds a backup');
+  const restore = ['recover', '--invitation', kept, ...spare.identity, '--apply', '--gone', 'q1,q2', '-w', 'json'];
+  const restored = JSON.parse((await spare.interrupted(...restore)).out);
+  expect(restored.source).toBe('backup');
+  expect(restored.revision).toBeGreaterThan(1_000_000_000);
+  writer.forgive(restored.revision, lastBeforeLoss);
+  expect(await writer.expectNoLoss()).toBeGreaterThan(20);
+});

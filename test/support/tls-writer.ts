@@ -1,0 +1,96 @@
+/** Writes new keys continuously over mutual TLS, through whichever endpoint serves, and remembers what was acknowledged. */
+import { Agent, request } from 'node:https';
+import { json } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect } from 'vitest';
+import { until } from './until.ts';
+
+const PAUSE_MS = 50;
+const CALL_TIMEOUT_MS = 5000;
+const WAIT_MS = 120_000;
+
+interface Response {
+  readonly header: { readonly revision: string; readonly cluster_id: string };
+  readonly kvs?: readonly { readonly key: string }[];
+}
+
+export class TlsWriter {
+  readonly #endpoints: readonly string[];
+  readonly #agent: Agent;
+  /** The revision of each acknowledged key. */
+  readonly #acknowledged = new Map<string, number>();
+  #keys = 0;
+  #at = 0;
+  #isWriting = false;
+  #writing: Promise<void> = Promise.resolve();
+
+  constructor(endpoints: readonly string[], credentials: { ca: string; cert: string; key: string }) {
+    this.#endpoints = endpoints;
+    this.#agent = new Agent({ ...credentials, keepAlive: true });
+  }
+
+  get revision(): number {
+    return [...this.#acknowledged.values()].at(-1) ?? 0;
+  }
+
+  start(): void {
+    this.#isWriting = true;
+    this.#writing = this.#write();
+  }
+
+  async stop(): Promise<void> {
+    this.#isWriting = false;
+    await this.#writing;
+    this.#agent.destroy();
+  }
+
+  /** Waits for further writes, and expects every acknowledged key. Resolves to their number. */
+  async expectNoLoss(): Promise<number> {
+    const count = this.#acknowledged.size + 3;
+    await until('writes are acknowledged', () => Promise.resolve(this.#acknowledged.size >= count), WAIT_MS);
+    const keys = [...this.#acknowledged.keys()];
+    let stored = new Set<string>();
+    const range = { key: btoa('w'), range_end: btoa('x'), keys_only: true };
+    const read = async (): Promise<boolean> => {
+      stored = new Set((await this.#call('range', range)).kvs?.map(({ key }) => atob(key)));
+      return true;
+    };
+    await until('the keys are read', read, WAIT_MS);
+    expect(keys.filter((key) => !stored.has(key))).toEqual([]);
+    return keys.length;
+  }
+
+  /** A recovery may lose the writes after its revision, up to the last one before it. Returns their number. */
+  forgive(after: number, through: number): number {
+    const lost = [...this.#acknowledged].filter(([, revision]) => revision > after && revision <= through);
+    for (const [key] of lost) this.#acknowledged.delete(key);
+    return lost.length;
+  }
+
+  async #write(): Promise<void> {
+    for (; this.#isWriting; await sleep(PAUSE_MS)) {
+      // No key is written twice, because a write that failed may still commit.
+      const key = `w${this.#keys++}`;
+      const response = await this.#call('put', { key: btoa(key) }).catch(() => undefined);
+      if (response !== undefined) this.#acknowledged.set(key, Number(response.header.revision));
+    }
+  }
+
+  async #call(method: string, body: object): Promise<Response> {
+    const url = `${this.#endpoints[this.#at % this.#endpoints.length]}/v3/kv/${method}`;
+    const options = { method: 'POST', agent: this.#agent, signal: AbortSignal.timeout(CALL_TIMEOUT_MS) };
+    try {
+      return await new Promise((resolve, reject) => {
+        request(url, options, (response) => {
+          if (response.statusCode === 200) resolve(json(response) as Promise<Response>);
+          else reject(new Error(`${url}: status ${response.resume().statusCode}`));
+        })
+          .on('error', reject)
+          .end(JSON.stringify(body));
+      });
+    } catch (error) {
+      this.#at++;
+      throw error;
+    }
+  }
+}
