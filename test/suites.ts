@@ -12,6 +12,7 @@ export const LONG: readonly string[] = [
   'production/',
   'integration/storage/damaged-data',
   'integration/cluster/etcdctl-cluster',
+  'integration/cluster-commands/',
   'faults/scenarios',
   'faults/rounds',
   'integration/etcd/migration',

@@ -26,6 +26,10 @@ export async function ensurePki(plan: KindPlan): Promise<void> {
     // A member presents the same certificate when it dials.
     await issue(dir, 'peer', { commonName: member, hosts, usages: ['server', 'client'] });
   }
-  await issue(apiServerPki(plan), 'client', { commonName: 'kube-apiserver-etcd-client', hosts: [], usages: ['client'] });
+  await issue(apiServerPki(plan), 'client', {
+    commonName: 'kube-apiserver-etcd-client',
+    hosts: [],
+    usages: ['client'],
+  });
   writeFileSync(stamp, '');
 }

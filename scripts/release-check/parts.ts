@@ -32,7 +32,7 @@ export const PARTS: readonly Part[] = [
     name: 'long',
     summary: 'The long suite against the etcd in ETCD_BIN_DIR, with 200 crash rounds',
     script: ['test:long'],
-    env: { ROUNDS: '200' },
+    env: { ROUNDS: '200', QUORATE_KILL_EVERY_STEP: '1' },
     missing: etcd,
   },
   {
@@ -62,4 +62,13 @@ export const PARTS: readonly Part[] = [
     env: { DOCKER_TESTS: 'long' },
   },
   { name: 'kind', summary: 'All Kind and kubeadm scenarios', script: ['kind:test'] },
+  {
+    name: 'systemd',
+    summary: "A cluster's whole life on real systemd",
+    script: ['systemd:test'],
+    missing: ({ PATH = '' }) =>
+      ['systemd-nspawn', 'mmdebstrap'].every((tool) => PATH.split(':').some((dir) => existsSync(join(dir, tool))))
+        ? undefined
+        : 'install systemd-nspawn and mmdebstrap',
+  },
 ];

@@ -1,4 +1,4 @@
-/** A machine of docs/tutorial.md: a directory, a loopback address, and a shell that keeps variables and functions. */
+/** A machine of docs/manual-setup.md: a directory, a loopback address, and a shell that keeps variables and functions. */
 import { execFile, spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';

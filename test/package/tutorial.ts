@@ -1,4 +1,4 @@
-/** Follows the tutorial in a release archive, with nothing but that archive. */
+/** Follows docs/manual-setup.md in a release archive, with nothing but that archive. */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +13,7 @@ const A_FEW_SECONDS = { timeout: 30_000, interval: 1000 };
 /** Call within a test. */
 export async function followTutorial(archive: string): Promise<void> {
   console.info(`The tutorial runs with these substitutions:\n- ${SUBSTITUTIONS.join('\n- ')}`);
-  const page = execFileSync('tar', ['-xzOf', archive, '--wildcards', '*/docs/tutorial.md'], { encoding: 'utf8' });
+  const page = execFileSync('tar', ['-xzOf', archive, '--wildcards', '*/docs/manual-setup.md'], { encoding: 'utf8' });
   const steps = parseSteps(page);
   const followed = new Set<string>();
   const step = (name: string): string => {

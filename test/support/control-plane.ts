@@ -24,7 +24,8 @@ export class ControlPlane {
   readonly #processes = new Map<string, ChildProcess>();
   #logTail = '';
 
-  async start(endpoint: string, etcdPrefix: string, isEncrypted: boolean): Promise<void> {
+  /** With `tlsFlags`, `endpoint` is a list of URLs. */
+  async start(endpoint: string, etcdPrefix: string, isEncrypted: boolean, tlsFlags: readonly string[] = []): Promise<void> {
     const port = await freePort();
     const token = randomBytes(16).toString('hex');
     const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
@@ -42,7 +43,8 @@ export class ControlPlane {
       resources: [{ resources: ['*.*'], providers: [isEncrypted ? { aesgcm } : { identity: {} }] }],
     });
     this.#spawn('kube-apiserver', [
-      `--etcd-servers=http://${endpoint}`,
+      `--etcd-servers=${tlsFlags.length > 0 ? '' : 'http://'}${endpoint}`,
+      ...tlsFlags,
       `--etcd-prefix=${etcdPrefix}`,
       '--etcd-compaction-interval=0',
       `--encryption-provider-config=${encryption}`,

@@ -7,7 +7,10 @@ interface Command {
 }
 
 export const COMMANDS = {
-  init: { usage: '[--backup-to <url>]', description: 'set up and start the first member of a cluster, with mutual TLS' },
+  init: {
+    usage: '[--backup-to <url>]',
+    description: 'set up and start the first member of a cluster, with mutual TLS',
+  },
   invite: { usage: '[--name <name>] [--address <address>]', description: 'print what a new member needs to join' },
   join: { usage: '<invitation> [--replace <name>]', description: 'set up this machine as a member of a cluster' },
   leave: { usage: '[--name <name>]', description: 'remove a member from its cluster, and keep its data' },

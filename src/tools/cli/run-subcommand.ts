@@ -9,7 +9,14 @@ import { COMMANDS, unknownCommand } from '#adapters/config/commands.ts';
 import { helpText } from '#adapters/config/help.ts';
 import type { DirectoryAccess } from '#core/ports/directory-access.ts';
 import { CLIENT_FLAGS, splitCommandLine, type ClientFlagName, type CommandLine } from './client/flags.ts';
-import { CLUSTER_COMMANDS, DATA_COMMANDS, isSubcommand, SUBCOMMANDS, type Output, type Subcommand } from './subcommands.ts';
+import {
+  CLUSTER_COMMANDS,
+  DATA_COMMANDS,
+  isSubcommand,
+  SUBCOMMANDS,
+  type Output,
+  type Subcommand,
+} from './subcommands.ts';
 
 const CLIENT_COMMAND = /^(?:doctor|drill|usage|undo|history|snapshot save)$/;
 const TEXT_ONLY_COMMAND = /^(?:verify|to-etcd|restore)$/;

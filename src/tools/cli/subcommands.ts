@@ -83,7 +83,16 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
 ];
 
 /** They declare the connection flags that they use, and reject the others. */
-export const CLUSTER_COMMANDS: readonly string[] = ['init', 'invite', 'join', 'leave', 'members', 'can-stop', 'certs', 'recover'];
+export const CLUSTER_COMMANDS: readonly string[] = [
+  'init',
+  'invite',
+  'join',
+  'leave',
+  'members',
+  'can-stop',
+  'certs',
+  'recover',
+];
 
 /** The commands whose modules are loaded only when one of them runs. */
 export const DATA_COMMANDS: readonly string[] = [

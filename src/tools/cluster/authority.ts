@@ -93,10 +93,6 @@ export class Authority {
     return this.#sign(new x509.X509Certificate(certificate), YEAR_MS);
   }
 
-  hasIssued(certificate: X509Certificate): boolean {
-    return certificate.verify(this.certificate.publicKey);
-  }
-
   async #sign(
     template: Pick<x509.X509Certificate, 'subjectName' | 'publicKey' | 'extensions' | 'notBefore'>,
     validityMs: number,

@@ -116,8 +116,13 @@ export interface ClientFiles {
 export async function issueClient(layout: Layout, name: string, dir: string): Promise<ClientFiles> {
   const authority = installedAuthority(layout);
   checkName(name);
-  const files = { caFile: join(dir, `${name}-ca.crt`), certFile: join(dir, `${name}.crt`), keyFile: join(dir, `${name}.key`) };
-  if (dir === layout.pkiDir || dir === layout.configDir) throw new Error(`${dir} is the member's own: give another --out`);
+  const files = {
+    caFile: join(dir, `${name}-ca.crt`),
+    certFile: join(dir, `${name}.crt`),
+    keyFile: join(dir, `${name}.key`),
+  };
+  if (dir === layout.pkiDir || dir === layout.configDir)
+    throw new Error(`${dir} is the member's own: give another --out`);
   makeDirectory(dir, 0o700);
   const key = ensureKey(files.keyFile, newKey);
   const certificate = await authority.issue({ commonName: name, hosts: [], usages: ['client'] }, key);

@@ -22,7 +22,9 @@ export function folderHost(dir: string, program: readonly string[], report: Repo
     serviceUser: () => undefined,
     installService: () => {},
     installRenewalTimer: () =>
-      report.note(`No timer renews the certificates. Run daily: ${commandOf('certs', 'renew', '--if-due', '--dir', dir)}`),
+      report.note(
+        `No timer renews the certificates. Run daily: ${commandOf('certs', 'renew', '--if-due', '--dir', dir)}`,
+      ),
     start: () => {
       const variables = existsSync(layout.environmentFile) ? `set -a; . ${shellWord(layout.environmentFile)}; ` : '';
       report.note(`Start the member, unless it runs: ${variables}${commandOf(`--config-file=${layout.configFile}`)}`);

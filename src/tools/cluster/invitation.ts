@@ -28,13 +28,11 @@ export async function invite(context: Context, machine: MachineChoice, given: Se
   const installed = requireInstalled(layout);
   const choice = mergeSettings(given, installedSettings(layout, installed));
   const settings = completeSettings(choice, `copy it to ${layout.caKey}, or give --ca-key`);
-  const { certificate } = new Authority(settings.caCertificates, settings.caKey);
+  // An invitation with the wrong key would fail only on the new machine.
+  void new Authority(settings.caCertificates, settings.caKey);
   const endpoints = [installed.clientUrl, ...(readRecord(layout)?.endpoints ?? [])];
   const view = await retry(briefly(context), () => observeQuorum(context.connect(), endpoints));
-  context.report.warn(
-    `the invitation holds the key of the CA ${certificate.subject}, so it is a permanent root credential. ` +
-      'Copy it only over a secure channel',
-  );
+  context.report.warn("the invitation holds the CA's key: it is a permanent root credential");
   return { kind: KIND, clusterId: view.clusterId, endpoints: endpointsOf(view.members), machine, settings };
 }
 

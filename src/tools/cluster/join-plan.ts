@@ -33,7 +33,8 @@ export function joinRecordOf(
   replace: string | undefined,
 ): JoinRecord {
   // A replacement that has lost its own disk may be replaced in turn.
-  const continues = earlier?.operation === 'join' && earlier.clusterId === view.clusterId && (hasData || !earlier.isDone);
+  const continues =
+    earlier?.operation === 'join' && earlier.clusterId === view.clusterId && (hasData || !earlier.isDone);
   const record: JoinRecord = continues ? earlier : { operation: 'join', clusterId: view.clusterId };
   if (replace === undefined || record.replaced?.name === replace) return record;
   const [lost, ...namesakes] = view.members.filter(({ id, name }) => name === replace || id === replace);

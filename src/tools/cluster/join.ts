@@ -11,6 +11,7 @@ import { hasData, treeBytes } from './files.ts';
 import { pairOf } from './host.ts';
 import { joinRecordOf, planJoin, type Joiner, type JoinPlan } from './join-plan.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
+import { requireNoQuorum } from './own-member.ts';
 import { acceptsConnections, checkDiskSpace, checkInbound, checkPorts } from './preflight.ts';
 import { readRecord, writeRecord, type JoinRecord } from './record.ts';
 import type { Setup } from './setup.ts';
@@ -61,7 +62,10 @@ class Join {
     const intent = `Adding ${machine.name} at ${clientUrlOf(machine)} to cluster ${this.#view.clusterId}${replacing}.`;
     try {
       if (plan.self?.isLearner !== false) await runSteps(context, intent, this.#steps(plan));
-      else await runSteps(context, `${machine.name} is a voter already.`, [{ name: 'Start the member', run: () => context.host.start() }]);
+      else
+        await runSteps(context, `${machine.name} is a voter already.`, [
+          { name: 'Start the member', run: () => context.host.start() },
+        ]);
     } catch (error) {
       await this.#withdraw().catch((cause: unknown) =>
         context.report.warn(`the learner may remain, and a second run adopts it: ${messageOf(cause)}`),
@@ -94,14 +98,7 @@ class Join {
     const voters = servingVoters(this.#view);
     if (!ownsData) checkDiskSpace(dataDir, Math.max(...voters.map(({ state }) => state.databaseBytes)));
     if (installed === undefined) await checkPorts(context, machine);
-    else if (!ownsData) {
-      const own = await this.#api.observe([installed.clientUrl]).catch(() => undefined);
-      if (own?.hasQuorum === true) {
-        throw new Refusal(
-          `this machine's member serves in cluster ${own.clusterId}: run \`quorate leave\`, or stop the member if that cluster is obsolete`,
-        );
-      }
-    }
+    else if (!ownsData) await requireNoQuorum(context, installed, 'run `quorate leave`, or stop it if that cluster is obsolete');
     for (const voter of voters) {
       await Promise.any(voter.peerUrls.map((url) => this.#api.reachPeer(url))).catch((error: AggregateError) => {
         throw new Refusal(`cannot reach the peer port of ${labelOf(voter)}: ${error.errors.map(messageOf).join('; ')}`);
@@ -130,7 +127,9 @@ class Join {
       const learner = this.#view.members.find(({ isLearner }) => isLearner);
       if (learner !== undefined) {
         const label = labelOf(learner);
-        throw new Error(`the cluster has the learner ${label}: let it finish, or run \`quorate leave --name ${label}\``);
+        throw new Error(
+          `the cluster has the learner ${label}: let it finish, or run \`quorate leave --name ${label}\``,
+        );
       }
       this.#update({ hasAdded: true, hasPromoted: false, isDone: false });
       await this.#api.addLearner(leaderOf(this.#view).state.url, peerUrlOf(machine));
@@ -143,7 +142,11 @@ class Join {
     // An earlier run has passed this step, and started the member.
     if (this.#setup.installed !== undefined && (await acceptsConnections(peerUrlOf(machine)))) return;
     const { cert, key } = pairOf(context.host.layout, 'peer');
-    const credentials = { ca: settings.caCertificates, cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
+    const credentials = {
+      ca: settings.caCertificates,
+      cert: readFileSync(cert, 'utf8'),
+      key: readFileSync(key, 'utf8'),
+    };
     await checkInbound(context, machine, credentials, servingVoters(this.#view));
   }
 
@@ -216,7 +219,9 @@ class Join {
 
   /** Advertised URLs may be unreachable from here, so those that responded come first. */
   #endpoints(): string[] {
-    return [...new Set([...servingVoters(this.#view).map(({ state }) => state.url), ...endpointsOf(this.#view.members)])];
+    return [
+      ...new Set([...servingVoters(this.#view).map(({ state }) => state.url), ...endpointsOf(this.#view.members)]),
+    ];
   }
 
   #update(change: Partial<JoinRecord>): void {

@@ -19,7 +19,8 @@ export function findMember({ members }: ClusterView, who: Leaver): MemberView | 
   const [found, ...others] = members.filter(({ id, name, peerUrls }) =>
     typeof who === 'string' ? who === name || who === id : peerUrls.includes(who.peerUrl),
   );
-  if (found !== undefined && others.length > 0) throw new Refusal(`several members are named ${found.name}: give an ID`);
+  if (found !== undefined && others.length > 0)
+    throw new Refusal(`several members are named ${found.name}: give an ID`);
   return found;
 }
 
@@ -32,7 +33,8 @@ export async function leave(context: Context, endpoints: readonly string[], who:
   const check = (): MemberView | undefined => {
     const listed = view.members.find(({ id }) => id === member?.id);
     const obstacle = listed && whyNotRemove(view, listed.id);
-    if (listed !== undefined && obstacle !== undefined) throw new Refusal(`${labelOf(listed)} cannot leave: ${obstacle}`);
+    if (listed !== undefined && obstacle !== undefined)
+      throw new Refusal(`${labelOf(listed)} cannot leave: ${obstacle}`);
     return listed;
   };
   /** Repeats `change` on a fresh view until it has nothing left to do. */

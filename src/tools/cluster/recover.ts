@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { asidePath, hasData, rename, treeBytes } from './files.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
+import { requireNoQuorum } from './own-member.ts';
 import { acceptsConnections, checkDiskSpace, checkPorts } from './preflight.ts';
 import { readRecord, writeRecord, type RecoverRecord } from './record.ts';
 import { chooseCandidate, recoveryObstacles, type Candidate, type Survey } from './recovery-plan.ts';
@@ -67,7 +68,10 @@ export function planRecovery(setup: Setup, request: RecoveryRequest): Promise<Re
     const chosen = await choose(request);
     if (chosen === undefined) return { chosen, obstacles: [CHOOSE] };
     const { revision, voters } = await request.survivors.rehearse(chosen);
-    return { chosen: { ...chosen, revision }, obstacles: await obstaclesOf(setup, [...voters, ...listed], request.gone) };
+    return {
+      chosen: { ...chosen, revision },
+      obstacles: await obstaclesOf(setup, [...voters, ...listed], request.gone),
+    };
   });
 }
 
@@ -75,7 +79,9 @@ export async function recover(setup: Setup, request: RecoveryRequest): Promise<R
   const unfinished = unfinishedRecovery(setup);
   if (unfinished !== undefined) {
     if (!hasData(setup.dataDir)) await requireGone(setup, unfinished.voters, request.gone);
-    await runSteps(setup.context, `Completing the recovery from ${unfinished.source}.`, [startStep(setup, () => unfinished)]);
+    await runSteps(setup.context, `Completing the recovery from ${unfinished.source}.`, [
+      startStep(setup, () => unfinished),
+    ]);
   }
   const { source, revision, voters } =
     unfinished ?? (await whileStopped(setup, request, (listed) => recoverAnew(setup, request, listed)));
@@ -161,11 +167,11 @@ async function whileStopped<T>(
   const views = await Promise.all(endpoints.map((url) => api.observe([url]).catch(() => undefined)));
   const serving = views.find((view) => view?.hasQuorum);
   if (serving !== undefined)
-    throw new Refusal(`cluster ${serving.clusterId} serves with a quorum: use \`quorate join\`, with --replace for a lost member`);
+    throw new Refusal(
+      `cluster ${serving.clusterId} serves with a quorum: use \`quorate join\`, with --replace for a lost member`,
+    );
   const view = views.find((each) => each !== undefined);
-  const wasRunning = installed !== undefined && (await acceptsConnections(installed.peerUrl));
-  if (wasRunning && view === undefined)
-    throw new Refusal("this machine's member runs, but cannot be asked for its quorum: check `quorate certs`, or stop it");
+  const wasRunning = installed !== undefined && (await requireNoQuorum(context, installed, 'check `quorate members` and `quorate certs`'));
   if (wasRunning) context.report.say("Stopping this machine's member, which has no quorum, to read its directory.");
   if (wasRunning) await context.host.stop(dataDir);
   try {

@@ -55,6 +55,8 @@ export function recoveryObstacles(others: readonly OldVoter[], gone: readonly st
     ),
     ...(unnamed.length === 0
       ? []
-      : [`unreachable voters may only be cut off: make sure that they are off, and add --gone ${unnamed.map(labelOf).join()}`]),
+      : [
+          `unreachable voters may only be cut off: make sure that they are off, and add --gone ${unnamed.map(labelOf).join()}`,
+        ]),
   ];
 }

@@ -27,7 +27,8 @@ export async function rotateCa(context: Context, phase: Phase, pem: string): Pro
   const newCa = next.certificate.toString();
   const trusted = certificatesIn(readCa(layout));
   const isTrusted = trusted.some(({ raw }) => raw.equals(next.certificate.raw));
-  if (phase !== 'trust' && !isTrusted) throw new Error('this machine does not trust the new CA: run --phase trust first');
+  if (phase !== 'trust' && !isTrusted)
+    throw new Error('this machine does not trust the new CA: run --phase trust first');
   const trust = (bundle: string): void =>
     replaceFile(layout.caCertificates, bundle, PUBLIC, statSync(layout.caCertificates));
   const oldKey = readText(layout.caKey);

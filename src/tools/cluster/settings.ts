@@ -82,13 +82,17 @@ export function backupUrlOf({ options }: SettingsChoice): string | undefined {
 }
 
 function backupVariables(all: Options): Environment {
-  const entries = Object.entries(all).filter(([name, value]) => BACKUP_VARIABLE.test(name) && typeof value === 'string');
+  const entries = Object.entries(all).filter(
+    ([name, value]) => BACKUP_VARIABLE.test(name) && typeof value === 'string',
+  );
   return Object.fromEntries(entries) as Environment;
 }
 
 /** Both systemd and a shell read this format. */
 export function environmentText(environment: Environment): string {
-  const lines = Object.entries(environment).map(([name, value]) => `${name}="${value.replaceAll(/["$\\`]/g, '\\$&')}"\n`);
+  const lines = Object.entries(environment).map(
+    ([name, value]) => `${name}="${value.replaceAll(/["$\\`]/g, '\\$&')}"\n`,
+  );
   return lines.join('');
 }
 

@@ -104,7 +104,9 @@ export class Setup {
     const { layout } = this.context.host;
     const { caKey, backupKey } = this.settings;
     const refuse = (path: string): never => {
-      throw new Error(`${path} holds another key, and is never overwritten: move it away if this machine should change`);
+      throw new Error(
+        `${path} holds another key, and is never overwritten: move it away if this machine should change`,
+      );
     };
     if (!isSameKey(files.readText(layout.caKey) ?? caKey, caKey)) refuse(layout.caKey);
     if (backupKey === undefined) return;
@@ -149,7 +151,7 @@ export class Setup {
       // A file server may deny root what it allows the service. The probe decides.
     }
     if ('AWS_SESSION_TOKEN' in environment) report.warn('AWS_SESSION_TOKEN will expire, and the backup will then fail');
-    const [command = '', ...args] = [...host.program, 'backups', url, '--probe'];
+    const [command, ...args] = [...host.program, 'backups', url, '--probe'];
     const env = { PATH: process.env['PATH'], ...environment };
     const { status, stderr, error } = spawnSync(command, args, { ...user, env, cwd: '/', encoding: 'utf8' });
     if (status === 0) return;

@@ -34,7 +34,11 @@ export function systemdHost(program: readonly string[]): Host {
       if (hidden !== undefined)
         throw new Error(`the service cannot see ${hidden}: use a folder such as /opt/quorate or /mnt/backup/quorate`);
       ensureUnit(UNIT, MEMBER_UNIT);
-      const dropIn = memberDropIn([...program, `--config-file=${layout.configFile}`], layout.environmentFile, backupDir);
+      const dropIn = memberDropIn(
+        [...program, `--config-file=${layout.configFile}`],
+        layout.environmentFile,
+        backupDir,
+      );
       replaceFile(join(UNIT_DIR, `${UNIT}.d`, 'cluster.conf'), dropIn, PUBLIC);
       run('systemctl', 'daemon-reload');
     },

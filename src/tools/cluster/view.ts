@@ -30,7 +30,6 @@ export interface MemberState extends MemberStatus {
   /** The IDs of the peers that it is connected to. undefined if its metrics cannot be read. */
   readonly connectedTo: readonly string[] | undefined;
   readonly clockOffsetMs: number | undefined;
-  readonly certificateExpiresMs: number | undefined;
 }
 
 export interface MemberView extends ListedMember {
@@ -52,6 +51,8 @@ export interface ClusterApi {
   /** Examines the cluster with this ID, or else that of the first endpoint that responds. Rejects if none does. */
   observe(endpoints: readonly string[], clusterId?: string): Promise<ClusterView>;
   status(url: string): Promise<MemberStatus>;
+  /** Of the certificate that the member presents there. undefined if there is none. */
+  certificateExpiresMs(url: string): Promise<number | undefined>;
   /** Rejects unless a peer port accepts this API's certificate from this machine. */
   reachPeer(peerUrl: string): Promise<void>;
   addLearner(url: string, peerUrl: string): Promise<void>;

@@ -148,7 +148,7 @@ export class FolderMachine {
 
   #succeeded(words: readonly string[], result: Result): Result {
     const report = `${this.name}# quorate ${words.join(' ')}\n${result.error}${result.out}`;
-    if (process.env['QUORATE_SHOW_COMMANDS'] !== undefined) console.info(report);
+    if (process.env['QUORATE_SHOW_COMMANDS'] !== undefined && words[0] !== 'invite') console.info(report);
     expect(result.status, `${report}\n${this.log.slice(-3000)}`).toBe(0);
     return result;
   }

@@ -68,9 +68,11 @@ test('init, join, replace, leave and recover lose no write', { timeout: 1_200_00
   const report = await q1.refused('doctor', `--endpoints=${q1.url},${q2.url},${newQ3.url}`, ...tls);
   expect(report.match(/^FAILURE .*leads to another cluster/gm), report).toHaveLength(2);
   const again = await q1.invite(q2);
-  expect(await q2.refused('join', again)).toContain("this machine's member serves in cluster");
+  expect(await q2.refused('join', again)).toContain("this machine's member is part of a quorum");
   await newQ3.kill();
   await q2.kill();
+  // As after a reboot, it runs and waits for a quorum.
+  q2.start();
   await q2.interrupted('join', again);
   writer.start();
   expect((await q1.interrupted('leave')).out).toContain('Voters: q2.');

@@ -71,7 +71,7 @@ export async function runNewCa(_context: Context, args: Args): Promise<Outcome> 
 }
 
 const AFTER_PHASE: Readonly<Record<Phase, string>> = {
-  trust: "Once all machines are done, give the clients the new ca.crt, which holds both CAs. Then run --phase sign",
+  trust: 'Once all machines are done, give the clients the new ca.crt, which holds both CAs. Then run --phase sign',
   sign: 'Once all machines are done, issue new certificates to the clients. Then run --phase finish',
   finish: 'Once all machines are done, old invitations open no connection. Keep a new one off the machines',
 };

@@ -33,8 +33,12 @@ export class ClusterClient implements ClusterApi {
 
   async observe(endpoints: readonly string[], wantedId?: string): Promise<ClusterView> {
     const probes = new Map<string, Promise<Probe | string>>();
-    const probeAll = (urls: readonly string[]): Promise<(Probe | string)[]> =>
-      Promise.all(urls.map((url) => probes.get(url) ?? probes.set(url, this.#probe(url).catch(messageOf)).get(url) ?? ''));
+    const probeOnce = (url: string): Promise<Probe | string> => {
+      const probe = probes.get(url) ?? this.#probe(url).catch(messageOf);
+      probes.set(url, probe);
+      return probe;
+    };
+    const probeAll = (urls: readonly string[]): Promise<(Probe | string)[]> => Promise.all(urls.map(probeOnce));
     const responding = (all: readonly (Probe | string)[]): Probe[] => all.filter((each) => typeof each === 'object');
     const given = await probeAll([...new Set(endpoints)]);
     const clusterId = wantedId ?? responding(given)[0]?.state.clusterId;
@@ -65,6 +69,10 @@ export class ClusterClient implements ClusterApi {
 
   async status(url: string): Promise<MemberStatus> {
     return statusOf(url, rpc.decodeStatusResponse(await this.#call(url, 'Maintenance/Status', EMPTY)));
+  }
+
+  async certificateExpiresMs(url: string): Promise<number | undefined> {
+    return known(await readCertificates(await this.#route(url), this.#settings))?.[0]?.validToMs;
   }
 
   async reachPeer(peerUrl: string): Promise<void> {
@@ -99,12 +107,13 @@ export class ClusterClient implements ClusterApi {
   async #probe(url: string): Promise<Probe> {
     const route = await this.#route(url);
     const response = rpc.decodeStatusResponse(await this.#call(url, 'Maintenance/Status', EMPTY));
-    const [linearizable, scraped, certificates] = await Promise.all([
+    const [linearizable, scraped] = await Promise.all([
       response.isLearner ? 'it is a learner' : this.#list(url, true).catch(messageOf),
       readScrape(route, this.#settings),
-      readCertificates(route, this.#settings),
     ]);
-    const corrupt = response.errors.some((text) => text.includes('CORRUPT') && text.includes(`${response.header?.memberId}`));
+    const corrupt = response.errors.some(
+      (text) => text.includes('CORRUPT') && text.includes(`${response.header?.memberId}`),
+    );
     const problem = typeof linearizable === 'string' ? linearizable : corrupt ? 'it has the CORRUPT alarm' : undefined;
     const scrape = known(scraped);
     const links = scrape?.metrics.get('etcd_network_active_peers') ?? [];
@@ -114,7 +123,6 @@ export class ClusterClient implements ClusterApi {
       release: safeText(releaseOf(scrape, response.version)),
       connectedTo: scrape && links.filter(({ value }) => value > 0).map(({ labels }) => labels['Remote'] ?? ''),
       clockOffsetMs: scrape && known(scrape.clockOffsetMs),
-      certificateExpiresMs: known(certificates)?.[0]?.validToMs,
     };
     const list = typeof linearizable === 'string' ? await this.#list(url, false).catch(() => undefined) : linearizable;
     return { state, list, problem };
@@ -124,7 +132,12 @@ export class ClusterClient implements ClusterApi {
     const metadata = new Metadata();
     // Without a leader, the member then responds at once.
     if (linearizable) metadata.set('hasleader', 'true');
-    const response = await this.#call(url, 'Cluster/MemberList', rpc.encodeMemberListRequest({ linearizable }), metadata);
+    const response = await this.#call(
+      url,
+      'Cluster/MemberList',
+      rpc.encodeMemberListRequest({ linearizable }),
+      metadata,
+    );
     return rpc.decodeMemberListResponse(response).members.map(({ ID, name, peerURLs, clientURLs, isLearner }) => ({
       id: ID.toString(16),
       name: safeText(name),

@@ -62,7 +62,13 @@ const DEFINITIONS: readonly Definition[] = [
   ],
   [
     'join [invitation]',
-    { replace: string('the name or ID of a lost member to remove first'), ...MACHINE, ...ENDPOINTS, ...SETTINGS, ...TIMEOUT },
+    {
+      replace: string('the name or ID of a lost member to remove first'),
+      ...MACHINE,
+      ...ENDPOINTS,
+      ...SETTINGS,
+      ...TIMEOUT,
+    },
     async () => (await membership()).runJoin,
   ],
   ['leave', { ...OTHER_MEMBER, ...CONNECTION }, async () => (await membership()).runLeave],
@@ -90,7 +96,10 @@ const DEFINITIONS: readonly Definition[] = [
 ];
 
 const CERTS: readonly (readonly [string, Definition])[] = [
-  ["list this machine's certificates; exit code 2 if one needs attention", ['list', {}, async () => (await certs()).runList]],
+  [
+    "list this machine's certificates; exit code 2 if one needs attention",
+    ['list', {}, async () => (await certs()).runList],
+  ],
   [
     "renew the member's certificates, also expired ones, without a restart",
     [

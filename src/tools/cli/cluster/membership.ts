@@ -69,7 +69,11 @@ export async function runJoin(context: Context, args: Args): Promise<Outcome> {
   return locked(context, async () => {
     const given = givenSettings(args);
     // The cluster's S3 credentials come before the shell's.
-    const settings = mergeSettings({ environment: invitation?.settings.environment }, given, invitation?.settings ?? {});
+    const settings = mergeSettings(
+      { environment: invitation?.settings.environment },
+      given,
+      invitation?.settings ?? {},
+    );
     const setup = setupOf(context, args, invitation?.machine ?? {}, settings);
     const endpoints = [...givenEndpoints(args), ...(invitation?.endpoints ?? [])];
     const view = await join(setup, { endpoints, clusterId: invitation?.clusterId, replace: optional(args, 'replace') });
@@ -104,11 +108,13 @@ function changed({ report }: Context, view: ClusterView, result: string, json: o
 }
 
 export async function runMembers(context: Context, args: Args): Promise<Outcome> {
-  const view = await context.connect().observe(anyEndpoints(args, context.host));
+  const api = context.connect();
+  const view = await api.observe(anyEndpoints(args, context.host));
+  const expiries = await Promise.all(view.members.map(async ({ state }) => state && (await api.certificateExpiresMs(state.url))));
   const commitIndex = view.members.find(({ state }) => state?.isLeader)?.state?.commitIndex;
-  const members = view.members.map((member) => {
+  const members = view.members.map((member, at) => {
     const { id, name, clientUrls, peerUrls, state, problem } = member;
-    const expiresMs = state?.certificateExpiresMs;
+    const expiresMs = expiries[at];
     return {
       name,
       id,

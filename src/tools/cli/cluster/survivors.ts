@@ -46,7 +46,9 @@ export class StoredSurvivors implements Survivors {
 
   rehearse(candidate: Candidate): Promise<Restored> {
     const identity = { name: 'rehearsal', peerUrl: 'https://localhost:2380', token: 'rehearsal' };
-    return withTemporaryDirectory('recover', (dir) => this.restore(candidate, { ...identity, dataDir: join(dir, 'data') }));
+    return withTemporaryDirectory('recover', (dir) =>
+      this.restore(candidate, { ...identity, dataDir: join(dir, 'data') }),
+    );
   }
 
   restore(candidate: Candidate, { dataDir, name, peerUrl, token }: NewIdentity): Promise<Restored> {
@@ -69,7 +71,10 @@ export class StoredSurvivors implements Survivors {
     const survivor = typeof found === 'object' ? { dataDir: newest ?? '', walDir: '', ...found } : undefined;
     const backup = await compareBackup(url, survivor).catch(messageOf);
     if (typeof backup === 'string')
-      return { candidates: [...candidates, { source: BACKUP, revision: undefined, detail: backup }], newest: undefined };
+      return {
+        candidates: [...candidates, { source: BACKUP, revision: undefined, detail: backup }],
+        newest: undefined,
+      };
     const { chain, shadowing } = backup;
     if (shadowing !== undefined) this.#report.warn(shadowingText(shadowing));
     const generation = chain.generation.text;
@@ -100,7 +105,8 @@ export class StoredSurvivors implements Survivors {
 
   #fromBackup(candidate: Candidate, member: NewMember): Promise<Restored> {
     const { backupKey } = this.#settings;
-    const key = backupKey === undefined ? undefined : parseBackupKey('the backup key', Buffer.from(backupKey, 'base64'));
+    const key =
+      backupKey === undefined ? undefined : parseBackupKey('the backup key', Buffer.from(backupKey, 'base64'));
     return withStore(backupUrlOf(this.#settings) ?? '', async (store) => {
       let voters: ListedMember[] = [];
       const { revision, warnings } = await restoreBackup({

@@ -1,5 +1,4 @@
 /** `quorate backups` and `quorate restore`, for the continuous backup written with --backup-to. */
-import { randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
 import type { CommandModule, Options } from 'yargs';
 import type { Generation } from '#adapters/backup/catalog.ts';
@@ -83,9 +82,9 @@ async function probe(store: ObjectStore): Promise<string> {
   const call = { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) };
   for await (const _ of store.list('', call)) break;
   if (store.probe === undefined) {
-    const name = `probe-${randomUUID()}`;
-    await store.create(name, Readable.from([Uint8Array.of(0)]), call);
-    await store.remove(name, call);
+    // A bucket may forbid deletes, so this is the object that members write for their own probe.
+    const { PROBE_NAME } = await import('#adapters/backup/s3/conditional-writes.ts');
+    await store.create(PROBE_NAME, Readable.from([Uint8Array.of(0)]), call);
   } else await store.probe(undefined, call);
   return 'The destination can be listed and written.';
 }

@@ -1,0 +1,109 @@
+/** The cluster commands on real systemd, from the release archive. The first part follows docs/tutorial.md. */
+import { chmodSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { workDirectory } from '../integration/cluster-commands/folder-machine.ts';
+import { parseSteps } from '../support/migration-guide.ts';
+import { newS3Url, startS3 } from '../support/s3-server.ts';
+import { TlsWriter } from '../support/tls-writer.ts';
+import { Container, SYSTEMD_ROOT } from './container.ts';
+
+if (SYSTEMD_ROOT === undefined) console.warn('skipped: real systemd: needs root and containers (npm run systemd:test)');
+
+const SOON = { timeout: 120_000, interval: 2000 };
+const tutorial = parseSteps(readFileSync(join(import.meta.dirname, '../../docs/tutorial.md'), 'utf8'));
+const step = (name: string): string => tutorial.get(name) ?? expect.fail(`the tutorial has no step ${name}`);
+const addressOf = (name: string): string => `10.0.0.1${name.slice(1)}`;
+
+async function newMachine(work: string, name: string, address?: string): Promise<Container> {
+  chmodSync(work, 0o755);
+  const machine = new Container(work, name, address);
+  await machine.boot();
+  await machine.run(step('install'));
+  return machine;
+}
+
+/** Runs the tutorial's commands for q2 with another name. */
+async function add(from: Container, to: Container, options = ''): Promise<string> {
+  const adapted = (name: string): string => step(name).replaceAll('q2', to.name).replace('10.0.0.12', addressOf(to.name));
+  await from.run(adapted('invite'));
+  const path = `/root/${to.name}.invitation`;
+  to.write(path, from.read(path));
+  return to.run(`${adapted('join')} ${options}`);
+}
+
+describe.skipIf(SYSTEMD_ROOT === undefined)('on real systemd', { timeout: 3_600_000 }, () => {
+  test('a cluster loses no acknowledged write in its whole life', async () => {
+    const work = workDirectory();
+    const machine = (name: string): Promise<Container> => newMachine(work, name, addressOf(name));
+    const [q1, q2, firstQ3] = await Promise.all([machine('q1'), machine('q2'), machine('q3')]);
+    await q1.run(step('init'));
+    await q1.run(step('client'));
+    const [ca = '', cert = '', key = ''] = ['-ca.crt', '.crt', '.key'].map((end) => q1.read(`/etc/kubernetes/pki/apiserver${end}`));
+    const endpoints = ['q1', 'q2', 'q3', 'q4', 'q5', 'q6'].map((name) => `https://${addressOf(name)}:2379`);
+    const writer = new TlsWriter(endpoints, { ca, cert, key });
+    onTestFinished(() => writer.stop());
+    writer.start();
+    await add(q1, q2);
+    await add(q1, firstQ3);
+    const kept = q1.read('/root/q2.invitation');
+    expect((await q2.run(step('members'))).match(/ ok /g)).toHaveLength(3);
+    expect(await q2.attempt('runuser -u quorate -- cat /etc/quorate/ca.key')).toMatchObject({ isOk: false });
+
+    // A dead machine is replaced, once its peers have noticed the silence.
+    await firstQ3.powerOff();
+    const [q3, q4, q5] = await Promise.all([machine('q3'), machine('q4'), machine('q5')]);
+    expect(await vi.waitFor(() => add(q1, q3, '--replace q3'), SOON)).toContain('Voters: q1, q2, q3.');
+    await Promise.all([add(q2, q4), add(q3, q5)]);
+    expect((await q5.run(step('members'))).match(/ (?:leader|voter) +ok /g)).toHaveLength(5);
+    await q1.run('quorate leave; ! systemctl is-enabled quorate; test -d /var/lib/quorate/data/member');
+    expect(await q5.run('quorate leave')).toContain('Voters: q2, q3, q4.');
+    await Promise.all([q1.powerOff(), q5.powerOff()]);
+    await writer.expectNoLoss();
+
+    for (const member of [q2, q3, q4]) {
+      const before = member.read('/etc/quorate/pki/server.crt');
+      await member.run('systemctl is-active quorate-certs.timer; systemctl start quorate-certs.service');
+      expect(member.read('/etc/quorate/pki/server.crt')).toBe(before);
+      await member.run('quorate certs renew');
+      expect(member.read('/etc/quorate/pki/server.crt')).not.toBe(before);
+    }
+    for (const member of [q2, q3, q4]) await member.run(step('upgrade'));
+    await writer.expectNoLoss();
+
+    const recover = async (on: Container, options: string): Promise<void> => {
+      const last = writer.revision;
+      await on.run(`quorate recover ${options}`);
+      const output = await on.run(`quorate recover ${options} --apply`);
+      const lost = writer.forgive(Number(/up to revision (\d+)/.exec(output)?.[1]), last);
+      console.info(`${lost} writes after that revision are lost; ${await writer.expectNoLoss()} are kept`);
+    };
+    await Promise.all([q3.powerOff(), q4.powerOff()]);
+    await recover(q2, '--gone q3,q4');
+    // A machine of the old cluster returns, and starts its member by itself.
+    await q3.boot();
+    expect(await add(q2, q3)).toContain('The old data is kept in');
+    await writer.expectNoLoss();
+
+    await Promise.all([q2.powerOff(), q3.powerOff()]);
+    const q6 = await machine('q6');
+    q6.write('/root/kept.invitation', kept);
+    await recover(q6, '--invitation kept.invitation --gone q2,q3');
+    await add(q6, await machine('q1'));
+    await writer.expectNoLoss();
+  });
+
+  test("S3 credentials reach the unit, and a backup that the service's user cannot write is refused", async () => {
+    const s3 = await startS3();
+    onTestFinished(() => s3.stop());
+    const q1 = await newMachine(workDirectory(), 'q1');
+    const init = 'quorate init --address 127.0.0.1 --backup-to';
+    const denied = await q1.attempt(`mkdir /mnt/backup/root-only; ${init} file:///mnt/backup/root-only`);
+    expect(denied.output).toMatch(/cannot write the backup: .*EACCES/);
+    const variables = `AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY='te$t"' AWS_EC2_METADATA_DISABLED=true`;
+    const url = newS3Url(s3.port);
+    await q1.run(`${variables} ${init} '${url}'`);
+    expect(await q1.run('tr "\\0" "\\n" </proc/$(systemctl show -P MainPID quorate)/environ | grep AWS')).toContain('KEY=te$t"\n');
+    await vi.waitFor(() => q1.run(`${variables} quorate backups '${url}' --check --key-file /etc/quorate/pki/backup.key`), SOON);
+  });
+});

@@ -1,0 +1,128 @@
+/** The files that the cluster commands write, and the input that they refuse. No member runs. */
+import { execFileSync } from 'node:child_process';
+import { generateKeyPairSync } from 'node:crypto';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { parse } from 'yaml';
+import { DAY_MS } from '#core/base/human-duration.ts';
+import { Authority, certificatesIn, newKey } from '#tools/cluster/authority.ts';
+import { certificateWarnings, listCertificates } from '#tools/cluster/certs.ts';
+import { configText, DEFAULT_OPTIONS, sharedOptions } from '#tools/cluster/config-file.ts';
+import { folderHost } from '#tools/cluster/folder-host.ts';
+import { layoutOf } from '#tools/cluster/host.ts';
+import { chooseMachine } from '#tools/cluster/machine.ts';
+import { environmentText, mergeSettings, parseEnvironment } from '#tools/cluster/settings.ts';
+import { MEMBER_UNIT, memberDropIn } from '#tools/cluster/units.ts';
+import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
+
+const example = (name: string): string => readFileSync(join(import.meta.dirname, '../../../../deploy/systemd', name), 'utf8');
+
+describe('the layout of a cluster that is set up by hand', () => {
+  test('the unit is the one in deploy/systemd', () => {
+    expect(MEMBER_UNIT).toBe(example('quorate.service').replaceAll(/^#.*\n/gm, ''));
+  });
+
+  test('the configuration is the one in deploy/systemd, but never bootstraps', () => {
+    const silent = { say: () => {}, note: () => {}, warn: () => {} };
+    const layout = layoutOf('/etc/quorate', '/var/lib/quorate/data');
+    const host = { ...folderHost('', [], silent), layout, isManaged: true };
+    const machine = chooseMachine([{ name: 'q1' }], ['10.0.0.11']);
+    const member = { machine, dataDir: layout.dataDir, hasBackupKey: false, others: [], installed: undefined };
+    expect(parse(configText(host, { ...member, options: DEFAULT_OPTIONS }))).toEqual({
+      ...parse(example('quorate.yaml')),
+      'initial-cluster': 'q1=https://10.0.0.11:2380',
+      'initial-cluster-state': 'existing',
+      'initial-cluster-token': undefined,
+    });
+  });
+
+  test('options that could begin a cluster are not passed on', () => {
+    const options = { 'force-new-cluster': true, 'restore-from': 'file:///b', 'initial-cluster-state': 'new', 'max-txn-ops': 9 };
+    expect(sharedOptions(options)).toEqual({ 'max-txn-ops': 9 });
+  });
+});
+
+describe('text from the operator', () => {
+  test('an ambiguous address is asked for', () => {
+    expect(() => chooseMachine([{ name: 'q1' }], ['10.0.0.1', 'fd00::1'])).toThrow('(10.0.0.1, fd00::1): give --address');
+    expect(chooseMachine([{ name: 'q1', address: '[FD00:0::1]' }], []).address).toBe('fd00::1');
+  });
+
+  test.for(['0.0.0.0', '::', '10.0.0.1:2379', '10.1', 'a,b', 'fe80::1%eth0'])('%s is no address', (address) => {
+    expect(() => chooseMachine([{ name: 'q1', address }], [])).toThrow('invalid address');
+  });
+
+  test('only the variables of an S3 backup are kept, and a shell reads them unchanged', () => {
+    const secret = 'a"b$c`d\\e f';
+    const environment = { AWS_SECRET_ACCESS_KEY: secret, LD_PRELOAD: 'x' };
+    expect(mergeSettings({ environment, options: { 'backup-to': 'file:///b' } }).environment).toEqual({});
+    const text = environmentText(mergeSettings({ environment, options: { 'backup-to': 's3://b' } }).environment ?? {});
+    expect(parseEnvironment(text)).toEqual({ AWS_SECRET_ACCESS_KEY: secret });
+    expect(execFileSync('sh', ['-c', `${text}printf %s "$AWS_SECRET_ACCESS_KEY"`], { encoding: 'utf8' })).toBe(secret);
+  });
+
+  test('a path stays one word in a unit', () => {
+    expect(memberDropIn(['/opt/a b/$q'], '/e', '/mnt/100%\nUser=root')).toContain(
+      'ExecStart="/opt/a b/$$q"\nEnvironmentFile=-/e\nReadWritePaths="-/mnt/100%%\\nUser=root"\n',
+    );
+  });
+});
+
+test.for(['rsa', 'ed25519'] as const)('a CA with an %s key renews a certificate with its names and key', async (type) => {
+  const { privateKey } = type === 'rsa' ? generateKeyPairSync(type, { modulusLength: 2048 }) : generateKeyPairSync(type);
+  const authority = await Authority.create('ca', privateKey.export({ type: 'pkcs8', format: 'pem' }).toString());
+  const first = await Authority.create('earlier', newKey());
+  const pem = await first.issue({ commonName: 'a,b', hosts: ['q1', '::1'], usages: ['server'] }, newKey(), DAY_MS);
+  const [old, renewed] = certificatesIn(pem + (await authority.renew(pem)));
+  expect(renewed!.checkIssued(authority.certificate) && renewed!.verify(authority.certificate.publicKey)).toBe(true);
+  expect(renewed!.publicKey.equals(old!.publicKey)).toBe(true);
+  for (const field of ['subject', 'subjectAltName', 'keyUsage', 'validFrom'] as const)
+    expect(renewed![field]).toEqual(old![field]);
+  expect(renewed!.validToDate.getTime()).toBeGreaterThan(Date.now() + 364 * DAY_MS);
+});
+
+describe('a machine after init', () => {
+  async function initialized(): Promise<{ dir: string; run: (...words: string[]) => Promise<CommandResult> }> {
+    const dir = mkdtempSync(join(tmpdir(), 'quorate-init-'));
+    onTestFinished(() => rmSync(dir, { recursive: true }));
+    const run = (...words: string[]): Promise<CommandResult> => runQuorate(...words, '--dir', dir);
+    expect(await run('init', '--name', 'q1', '--address', '127.0.77.1', '--port', '9871')).toMatchObject({ exitCode: 0 });
+    return { dir, run };
+  }
+
+  test('init never creates a second cluster, and overwrites no key', async () => {
+    const { dir, run } = await initialized();
+    expect((await run('init')).error).toContain('exists already');
+    expect((await run('init', '--name', 'q2')).error).toContain('already has another member');
+    const other = join(dir, 'other.pem');
+    await run('certs', 'new-ca', other);
+    expect((await run('certs', 'new-ca', other)).error).toContain('never overwritten');
+    expect((await run('init', '--cacert', other, '--ca-key', other)).error).toContain('ca.key holds another key');
+    rmSync(join(dir, 'data'), { recursive: true });
+    expect((await run('init')).error).toContain('has lost');
+    expect(existsSync(join(dir, 'data'))).toBe(false);
+  });
+
+  test('no message quotes an invitation', async () => {
+    const { dir, run } = await initialized();
+    const cut = '{"settings": {"caKey": SECRET';
+    writeFileSync(join(dir, 'cut'), cut);
+    for (const argument of [join(dir, 'cut'), cut]) {
+      const { exitCode, error } = await run('join', argument);
+      expect([exitCode, error.includes('invitation'), error.includes('SECRET')]).toEqual([1, true, false]);
+    }
+  });
+
+  test('certs warns of the CA and of clients, which the timer does not renew', async () => {
+    const { dir, run } = await initialized();
+    await run('certs', 'issue', 'app', '--out', join(dir, 'out'));
+    const warningsIn = (days: number): string[] =>
+      certificateWarnings(listCertificates(layoutOf(dir, ''), Date.now() + days * DAY_MS), true);
+    expect(warningsIn(240)).toEqual([]);
+    expect(warningsIn(250)).toHaveLength(4);
+    expect(warningsIn(250).at(-1)).toMatch(/app.crt expires on .*no timer renews a client/);
+    expect(warningsIn(3300)[0]).toContain('no timer renews a CA');
+  });
+});
