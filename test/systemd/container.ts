@@ -57,7 +57,8 @@ export class Container {
     const network = this.#address === undefined ? '' : `--network-namespace-path=/run/netns/${id}`;
     if (this.#address !== undefined) {
       sh(`ip netns add ${id}; ip link add ${id} type veth peer name eth0 netns ${id}; ip link set ${id} master lan up
-        ip -n ${id} address add ${this.#address}/24 dev eth0; ip -n ${id} link set eth0 up; ip neighbour flush dev lan`);
+        ip -n ${id} address add ${this.#address}/24 dev eth0; ip -n ${id} link set eth0 up; ip -n ${id} link set lo up
+        ip neighbour flush dev lan`);
     }
     const enter = this.#groups().map((group) => `mkdir ${group}; echo $$ >${group}/cgroup.procs`);
     const options = `--register=no --keep-unit --link-journal=no --resolv-conf=off --console=passive --quiet ${network}`;

@@ -51,9 +51,11 @@ test('init, join, replace, leave and recover lose no write', { timeout: 1_200_00
   await Promise.all([q2.kill(), newQ3.kill()]);
   const plan = await vi.waitFor(() => q1.run('recover'), SOON);
   expect(plan.out).toContain('add --gone q2,q3');
-  expect(await q1.refused('recover', '--apply', '--gone', 'q2')).toContain('add --gone q3');
+  // The member now runs without a quorum, so its client port does not respond.
+  const apply = ['recover', '--apply', '--command-timeout', '1s', '-w', 'json', '--gone'];
+  expect(await q1.refused(...apply, 'q2')).toContain('add --gone q3');
   const lastOld = writer.revision;
-  const recovered = JSON.parse((await q1.interrupted('recover', '--apply', '--gone', 'q2,q3', '-w', 'json')).out);
+  const recovered = JSON.parse((await q1.interrupted(...apply, 'q2,q3')).out);
   expect(recovered.gone).toEqual(['q2', 'q3']);
   expect(writer.forgive(recovered.revision, lastOld)).toBeLessThan(5);
   await writer.expectNoLoss();
