@@ -56,6 +56,11 @@ export async function followTutorial(archive: string): Promise<void> {
   expect(await other.run(step('drill'))).toMatch(/^ok: the restored data equals/m);
   await other.run(step('doctor'));
 
+  // The cluster commands also work on this layout.
+  const renew = `cp ${workstation.home}/ca.key /etc/quorate; quorate certs renew --dir /etc/quorate`;
+  expect(await other.run(renew)).toContain('[3/3] Renew');
+  await other.run('quorate can-stop --wait --dir /etc/quorate');
+
   await onEach('lose-data');
   const revisions = (await onEach('restore')).map((output) => /Revision (\d+)/.exec(output)?.[1]);
   expect(revisions).toEqual(['2', '2', '2']);

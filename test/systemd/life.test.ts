@@ -48,6 +48,7 @@ describe.skipIf(SYSTEMD_ROOT === undefined)('on real systemd', { timeout: 3_600_
     await add(q1, firstQ3);
     const kept = q1.read('/root/q2.invitation');
     expect((await q2.run(step('members'))).match(/ ok /g)).toHaveLength(3);
+    expect(await q2.run('quorate invite >redirected; stat -c %a redirected')).toMatch(/^600$/m);
     expect(await q2.attempt('runuser -u quorate -- cat /etc/quorate/ca.key')).toMatchObject({ isOk: false });
 
     // A dead machine is replaced, once its peers have noticed the silence.

@@ -20,6 +20,7 @@ export function folderHost(dir: string, program: readonly string[], report: Repo
     isManaged: false,
     logHint: "read the member's log",
     serviceUser: () => undefined,
+    checkPaths: () => {},
     installService: () => {},
     installRenewalTimer: () =>
       report.note(

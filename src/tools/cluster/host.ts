@@ -34,6 +34,8 @@ export interface Host {
   readonly logHint: string;
   /** Creates the service's user if it is missing. undefined: the member runs as the current user. */
   serviceUser(): Owner | undefined;
+  /** Throws if the service could not see the program or the backup's folder. */
+  checkPaths(backupDir: string | undefined): void;
   /** `backupDir`: a folder that the service must be able to write. */
   installService(backupDir: string | undefined): void;
   installRenewalTimer(): void;

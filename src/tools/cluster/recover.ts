@@ -6,12 +6,13 @@
  */
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
+import { messageOf } from '#core/base/thrown.ts';
 import { asidePath, hasData, rename, treeBytes } from './files.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { requireNoQuorum } from './own-member.ts';
 import { acceptsConnections, checkDiskSpace, checkPorts } from './preflight.ts';
 import { readRecord, writeRecord, type RecoverRecord } from './record.ts';
-import { chooseCandidate, recoveryObstacles, type Candidate, type Survey } from './recovery-plan.ts';
+import { BACKUP, chooseCandidate, recoveryObstacles, type Candidate, type Survey } from './recovery-plan.ts';
 import type { Setup } from './setup.ts';
 import { Refusal, runSteps, type Step } from './steps.ts';
 import { labelOf, type ListedMember } from './view.ts';
@@ -121,7 +122,7 @@ async function recoverAnew(
   await checkPorts(context, machine);
   const chosen = await choose(request);
   if (chosen === undefined) throw new Refusal(CHOOSE);
-  checkDiskSpace(dataDir, treeBytes(chosen.source));
+  checkDiskSpace(dataDir, chosen.source === BACKUP ? 0 : treeBytes(chosen.source));
   const identity = { dataDir: stagedDir, name: machine.name, peerUrl: peerUrlOf(machine), token: randomUUID() };
   let record: RecoverRecord = { operation: 'recover', source: chosen.source, revision: 0, voters: [] };
   const restore = async (): Promise<void> => {
@@ -137,8 +138,13 @@ async function recoverAnew(
     writeRecord(context.host.layout, record);
     await setup.setDataAside(record.asideDir);
   };
+  // The backup may be down for the same cause as the cluster, which must not prevent the recovery.
+  const warnOnly = (step: Step): Step => ({
+    name: step.name,
+    run: () => Promise.resolve().then(() => step.run()).catch((error: unknown) => context.report.warn(messageOf(error))),
+  });
   await runSteps(context, `Recovering from ${chosen.source} as a new cluster with the member ${machine.name}.`, [
-    ...setup.backupSteps(),
+    ...setup.backupSteps().map(warnOnly),
     { name: 'Restore into a new directory', run: restore },
     setup.certificatesStep(),
     { name: 'Write the configuration, and set the old data aside', run: replaceData },

@@ -32,8 +32,8 @@ export function chooseCandidate({ candidates, newest }: Survey, from: string | u
 export function lossOf({ source, revision }: Candidate, { candidates, newest }: Survey): string {
   const best = candidates.find((each) => each.source === newest)?.revision;
   if (revision === undefined || best === undefined) return 'unknown';
-  if (source === newest || revision === best) return `any write after revision ${revision}`;
-  return revision < best ? `revisions ${revision + 1} to ${best}, and any later write` : `what only ${newest} holds`;
+  if (source === newest || revision === best) return `any write after ${revision}`;
+  return revision < best ? `writes ${revision + 1} to ${best}, and any later` : `what only ${newest} holds`;
 }
 
 export interface OldVoter extends ListedMember {

@@ -36,6 +36,7 @@ export class Setup {
     this.#authority = new Authority(settings.caCertificates, settings.caKey);
     if (this.installed?.options['wal-dir'])
       throw new Error('this command does not support a separate wal-dir: follow docs/operations.md');
+    context.host.checkPaths(this.#backupDir());
     this.#checkKeys();
     this.#checkClock();
     this.#configText([]);

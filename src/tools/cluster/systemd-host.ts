@@ -29,10 +29,12 @@ export function systemdHost(program: readonly string[]): Host {
     isManaged: true,
     logHint: 'see `journalctl -u quorate`',
     serviceUser,
-    installService: (backupDir) => {
+    checkPaths: (backupDir) => {
       const hidden = [...program, backupDir ?? ''].find((path) => HIDDEN.test(path));
       if (hidden !== undefined)
         throw new Error(`the service cannot see ${hidden}: use a folder such as /opt/quorate or /mnt/backup/quorate`);
+    },
+    installService: (backupDir) => {
       ensureUnit(UNIT, MEMBER_UNIT);
       const dropIn = memberDropIn(
         [...program, `--config-file=${layout.configFile}`],

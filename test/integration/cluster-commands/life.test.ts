@@ -86,8 +86,8 @@ test('init, join, replace, leave and recover lose no write', { timeout: 1_200_00
   const lastBeforeLoss = writer.revision;
   renameSync(join(q2.dir, 'data'), join(work, 'lost'));
   q2.start();
-  await vi.waitFor(() => expect(q2.isRunning).toBe(false), SOON);
-  expect(q2.log).toContain('failed to start');
+  await vi.waitFor(() => expect(q2.log).toContain('cannot join the cluster yet'), SOON);
+  await q2.kill();
   rmSync(q2.dir, { recursive: true });
   expect(await q2.refused('init', ...q2.identity, '--backup-to', backup)).toContain('holds a backup');
   const restore = ['recover', '--invitation', kept, ...spare.identity, '--apply', '--gone', 'q1,q2', '-w', 'json'];

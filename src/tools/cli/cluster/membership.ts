@@ -1,5 +1,5 @@
 /** Runs `init`, `invite`, `join`, `leave`, `members` and `can-stop`, and words their results. */
-import { existsSync } from 'node:fs';
+import { existsSync, fchmodSync, fstatSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { messageOf } from '#core/base/thrown.ts';
 import { bootstrapDirectory } from '#member/offline/offline-member.ts';
@@ -56,9 +56,21 @@ export async function runInvite(context: Context, args: Args): Promise<Outcome> 
   const json = JSON.stringify(invitation, undefined, 2);
   const out = optional(args, 'out');
   context.report.say('Next, on the new machine: quorate join FILE');
-  if (out === undefined) return { lines: [json], json: invitation };
+  if (out === undefined) {
+    protectStdout();
+    return { lines: [json], json: invitation };
+  }
   writeFile(resolve(out), `${json}\n`, SECRET);
   return { lines: [`The invitation is in ${out}.`], json: { file: resolve(out) } };
+}
+
+/** The shell creates the file of a redirection readable for all. */
+function protectStdout(): void {
+  try {
+    if (fstatSync(1).isFile()) fchmodSync(1, SECRET);
+  } catch {
+    // The file belongs to another user, or its file system has no modes.
+  }
 }
 
 export async function runJoin(context: Context, args: Args): Promise<Outcome> {

@@ -122,8 +122,8 @@ describe('recovering', () => {
 
   test('says what each state would lose', () => {
     expect(candidates.map((each) => lossOf(each, { candidates, newest: 'backup' }))).toEqual([
-      'revisions 91 to 100, and any later write',
-      'any write after revision 100',
+      'writes 91 to 100, and any later',
+      'any write after 100',
       'unknown',
     ]);
   });

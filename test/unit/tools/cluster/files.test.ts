@@ -13,11 +13,14 @@ import { configText, DEFAULT_OPTIONS, sharedOptions } from '#tools/cluster/confi
 import { folderHost } from '#tools/cluster/folder-host.ts';
 import { layoutOf } from '#tools/cluster/host.ts';
 import { chooseMachine } from '#tools/cluster/machine.ts';
+import { checkInbound, checkPorts } from '#tools/cluster/preflight.ts';
 import { environmentText, mergeSettings, parseEnvironment } from '#tools/cluster/settings.ts';
 import { MEMBER_UNIT, memberDropIn } from '#tools/cluster/units.ts';
 import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
 
 const example = (name: string): string => readFileSync(join(import.meta.dirname, '../../../../deploy/systemd', name), 'utf8');
+
+const SILENT = { say: () => {}, note: () => {}, warn: () => {} };
 
 describe('the layout of a cluster that is set up by hand', () => {
   test('the unit is the one in deploy/systemd', () => {
@@ -25,9 +28,8 @@ describe('the layout of a cluster that is set up by hand', () => {
   });
 
   test('the configuration is the one in deploy/systemd, but never bootstraps', () => {
-    const silent = { say: () => {}, note: () => {}, warn: () => {} };
     const layout = layoutOf('/etc/quorate', '/var/lib/quorate/data');
-    const host = { ...folderHost('', [], silent), layout, isManaged: true };
+    const host = { ...folderHost('', [], SILENT), layout, isManaged: true };
     const machine = chooseMachine([{ name: 'q1' }], ['10.0.0.11']);
     const member = { machine, dataDir: layout.dataDir, hasBackupKey: false, others: [], installed: undefined };
     expect(parse(configText(host, { ...member, options: DEFAULT_OPTIONS }))).toEqual({
@@ -81,6 +83,17 @@ test.for(['rsa', 'ed25519'] as const)('a CA with an %s key renews a certificate 
   for (const field of ['subject', 'subjectAltName', 'keyUsage', 'validFrom'] as const)
     expect(renewed![field]).toEqual(old![field]);
   expect(renewed!.validToDate.getTime()).toBeGreaterThan(Date.now() + 364 * DAY_MS);
+});
+
+test('a busy port and a voter that never connects are named', async () => {
+  const machine = chooseMachine([{ name: 'q2', address: '127.0.77.2', port: 9874 }], []);
+  const context = { host: folderHost('', [], SILENT), report: SILENT, timeoutMs: 1, connect: () => expect.fail() };
+  const key = newKey();
+  const ca = (await Authority.create('ca', key)).certificate.toString();
+  const voter = { id: '1', name: 'q1', peerUrls: [], clientUrls: [], isLearner: false };
+  const inbound = checkInbound(context, machine, { ca, cert: ca, key }, [voter]).catch(String);
+  await expect(checkPorts(context, machine)).rejects.toThrow('port 9875 (EADDRINUSE)');
+  expect(await inbound).toContain('q1 cannot reach https://127.0.77.2:9875');
 });
 
 describe('a machine after init', () => {
