@@ -25,7 +25,12 @@ export class ControlPlane {
   #logTail = '';
 
   /** With `tlsFlags`, `endpoint` is a list of URLs. */
-  async start(endpoint: string, etcdPrefix: string, isEncrypted: boolean, tlsFlags: readonly string[] = []): Promise<void> {
+  async start(
+    endpoint: string,
+    etcdPrefix: string,
+    isEncrypted: boolean,
+    tlsFlags: readonly string[] = [],
+  ): Promise<void> {
     const port = await freePort();
     const token = randomBytes(16).toString('hex');
     const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });

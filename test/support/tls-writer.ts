@@ -68,7 +68,8 @@ export class TlsWriter {
   }
 
   async #write(): Promise<void> {
-    for (; this.#isWriting; await sleep(PAUSE_MS)) {
+    while (this.#isWriting) {
+      await sleep(PAUSE_MS);
       // No key is written twice, because a write that failed may still commit.
       const key = `w${this.#keys++}`;
       const response = await this.#call('put', { key: btoa(key) }).catch(() => undefined);

@@ -25,7 +25,8 @@ async function newMachine(work: string, name: string, address?: string): Promise
 
 /** Runs the tutorial's commands for q2 with another name. */
 async function add(from: Container, to: Container, options = ''): Promise<string> {
-  const adapted = (name: string): string => step(name).replaceAll('q2', to.name).replace('10.0.0.12', addressOf(to.name));
+  const adapted = (name: string): string =>
+    step(name).replaceAll('q2', to.name).replace('10.0.0.12', addressOf(to.name));
   await from.run(adapted('invite'));
   const path = `/root/${to.name}.invitation`;
   to.write(path, from.read(path));
@@ -39,7 +40,9 @@ describe.skipIf(SYSTEMD_ROOT === undefined)('on real systemd', { timeout: 3_600_
     const [q1, q2, firstQ3] = await Promise.all([machine('q1'), machine('q2'), machine('q3')]);
     await q1.run(step('init'));
     await q1.run(step('client'));
-    const [ca = '', cert = '', key = ''] = ['-ca.crt', '.crt', '.key'].map((end) => q1.read(`/etc/kubernetes/pki/apiserver${end}`));
+    const [ca = '', cert = '', key = ''] = ['-ca.crt', '.crt', '.key'].map((end) =>
+      q1.read(`/etc/kubernetes/pki/apiserver-etcd-client${end}`),
+    );
     const endpoints = ['q1', 'q2', 'q3', 'q4', 'q5', 'q6'].map((name) => `https://${addressOf(name)}:2379`);
     const writer = new TlsWriter(endpoints, { ca, cert, key });
     onTestFinished(() => writer.stop());
@@ -57,7 +60,8 @@ describe.skipIf(SYSTEMD_ROOT === undefined)('on real systemd', { timeout: 3_600_
     expect(await vi.waitFor(() => add(q1, q3, '--replace q3'), SOON)).toContain('Voters: q1, q2, q3.');
     await Promise.all([add(q2, q4), add(q3, q5)]);
     expect((await q5.run(step('members'))).match(/ (?:leader|voter) +ok /g)).toHaveLength(5);
-    await q1.run('quorate leave; ! systemctl is-enabled quorate; test -d /var/lib/quorate/data/member');
+    await q1.run('quorate leave; test -d /var/lib/quorate/data/member');
+    expect((await q1.attempt('systemctl is-enabled quorate')).output).toBe('disabled\n');
     expect(await q5.run('quorate leave')).toContain('Voters: q2, q3, q4.');
     await Promise.all([q1.powerOff(), q5.powerOff()]);
     await writer.expectNoLoss();
@@ -104,7 +108,12 @@ describe.skipIf(SYSTEMD_ROOT === undefined)('on real systemd', { timeout: 3_600_
     const variables = `AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY='te$t"' AWS_EC2_METADATA_DISABLED=true`;
     const url = newS3Url(s3.port);
     await q1.run(`${variables} ${init} '${url}'`);
-    expect(await q1.run('tr "\\0" "\\n" </proc/$(systemctl show -P MainPID quorate)/environ | grep AWS')).toContain('KEY=te$t"\n');
-    await vi.waitFor(() => q1.run(`${variables} quorate backups '${url}' --check --key-file /etc/quorate/pki/backup.key`), SOON);
+    expect(await q1.run('tr "\\0" "\\n" </proc/$(systemctl show -P MainPID quorate)/environ | grep AWS')).toContain(
+      'KEY=te$t"\n',
+    );
+    await vi.waitFor(
+      () => q1.run(`${variables} quorate backups '${url}' --check --key-file /etc/quorate/pki/backup.key`),
+      SOON,
+    );
   });
 });

@@ -123,6 +123,9 @@ export async function issueClient(layout: Layout, name: string, dir: string): Pr
   };
   if (dir === layout.pkiDir || dir === layout.configDir)
     throw new Error(`${dir} is the member's own: give another --out`);
+  const [old] = certificatesIn(readText(files.certFile) ?? '');
+  if (old !== undefined && old.subject !== `CN=${name}`)
+    throw new Error(`${files.certFile} is the certificate of ${old.subject}: give another name or --out`);
   makeDirectory(dir, 0o700);
   const key = ensureKey(files.keyFile, newKey);
   const certificate = await authority.issue({ commonName: name, hosts: [], usages: ['client'] }, key);

@@ -1,4 +1,4 @@
-/** Decides what `join` has left to do, from the cluster's view and this machine's record. Throws a Refusal. */
+/** Decides what `join` has left to do, from the cluster's view and this machine's record. Throws if it must not go on. */
 import { humanDuration, MINUTE_MS } from '#core/base/human-duration.ts';
 import { neededUpgrade } from '../doctor/environment.ts';
 import { quorumOf, whyNotReplace } from './quorum.ts';
@@ -48,7 +48,8 @@ export function joinRecordOf(
 export function planJoin(view: ClusterView, record: JoinRecord, joiner: Joiner): JoinPlan {
   const lost = view.members.find(({ id }) => id === record.replaced?.id);
   const obstacle = lost && whyNotReplace(view, lost);
-  if (lost !== undefined && obstacle !== undefined) throw new Refusal(`cannot replace ${labelOf(lost)}: ${obstacle}`);
+  // The peers notice a dead member only after some seconds.
+  if (lost !== undefined && obstacle !== undefined) throw new (lost.state === undefined ? Error : Refusal)(`cannot replace ${labelOf(lost)}: ${obstacle}`);
   const members = view.members.filter((member) => member !== lost);
   const self = members.find(({ peerUrls }) => peerUrls.includes(joiner.peerUrl));
   for (const other of members.filter((member) => member !== self)) {

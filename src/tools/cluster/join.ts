@@ -57,24 +57,28 @@ class Join {
   async run(): Promise<ClusterView> {
     const { context, machine } = this.#setup;
     const plan = await retry(briefly(context), () => this.#plan());
-    if (plan.self?.isLearner !== false) await this.#checkMachine(plan);
+    if (plan.self?.isLearner === false) {
+      const start = { name: 'Start the member', run: () => context.host.start() };
+      await runSteps(context, `${machine.name} is a voter already.`, [start]);
+    } else await this.#becomeVoter(plan);
+    this.#view = await this.#setup.awaitServing();
+    this.#update({ isDone: true });
+    return this.#view;
+  }
+
+  async #becomeVoter(plan: JoinPlan): Promise<void> {
+    const { context, machine } = this.#setup;
+    await this.#checkMachine(plan);
     const replacing = plan.lost === undefined ? '' : `, in place of ${labelOf(plan.lost)} (${plan.lost.id})`;
     const intent = `Adding ${machine.name} at ${clientUrlOf(machine)} to cluster ${this.#view.clusterId}${replacing}.`;
     try {
-      if (plan.self?.isLearner !== false) await runSteps(context, intent, this.#steps(plan));
-      else
-        await runSteps(context, `${machine.name} is a voter already.`, [
-          { name: 'Start the member', run: () => context.host.start() },
-        ]);
+      await runSteps(context, intent, this.#steps(plan));
     } catch (error) {
       await this.#withdraw().catch((cause: unknown) =>
         context.report.warn(`the learner may remain, and a second run adopts it: ${messageOf(cause)}`),
       );
       throw error;
     }
-    this.#view = await this.#setup.awaitServing();
-    this.#update({ isDone: true });
-    return this.#view;
   }
 
   #steps({ lost, ownsData }: JoinPlan): Step[] {
@@ -98,7 +102,8 @@ class Join {
     const voters = servingVoters(this.#view);
     if (!ownsData) checkDiskSpace(dataDir, Math.max(...voters.map(({ state }) => state.databaseBytes)));
     if (installed === undefined) await checkPorts(context, machine);
-    else if (!ownsData) await requireNoQuorum(context, installed, 'run `quorate leave`, or stop it if that cluster is obsolete');
+    else if (!ownsData)
+      await requireNoQuorum(context, installed, 'run `quorate leave`, or stop it if that cluster is obsolete');
     for (const voter of voters) {
       await Promise.any(voter.peerUrls.map((url) => this.#api.reachPeer(url))).catch((error: AggregateError) => {
         throw new Refusal(`cannot reach the peer port of ${labelOf(voter)}: ${error.errors.map(messageOf).join('; ')}`);
@@ -128,7 +133,7 @@ class Join {
       if (learner !== undefined) {
         const label = labelOf(learner);
         throw new Error(
-          `the cluster has the learner ${label}: let it finish, or run \`quorate leave --name ${label}\``,
+          `${label} is joining; if it was abandoned, run \`quorate leave --name ${label}\``,
         );
       }
       this.#update({ hasAdded: true, hasPromoted: false, isDone: false });

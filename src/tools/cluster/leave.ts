@@ -30,11 +30,13 @@ export async function leave(context: Context, endpoints: readonly string[], who:
   let view = await retry(briefly(context), () => observeQuorum(api, endpoints));
   const member = findMember(view, who);
   const remaining = [...endpointsOf(view.members.filter((each) => each !== member)), ...endpoints];
-  const check = (): MemberView | undefined => {
+  // An obstacle may pass, because no member serves during a change of leader.
+  const check = async (): Promise<MemberView | undefined> => {
+    view = await observeQuorum(api, remaining, view.clusterId);
     const listed = view.members.find(({ id }) => id === member?.id);
     const obstacle = listed && whyNotRemove(view, listed.id);
     if (listed !== undefined && obstacle !== undefined)
-      throw new Refusal(`${labelOf(listed)} cannot leave: ${obstacle}`);
+      throw new Error(`${labelOf(listed)} cannot leave: ${obstacle}`);
     return listed;
   };
   /** Repeats `change` on a fresh view until it has nothing left to do. */
@@ -42,12 +44,11 @@ export async function leave(context: Context, endpoints: readonly string[], who:
     name,
     run: () =>
       retry(context, async () => {
-        view = await observeQuorum(api, remaining, view.clusterId);
-        const listed = check();
+        const listed = await check();
         if (listed !== undefined) await change(listed);
       }),
   });
-  check();
+  await retry(briefly(context), check);
   // A member with data ignores the peer URL in its configuration, so that URL may be outdated.
   if (typeof who !== 'string' && member === undefined && view.members.some(({ state }) => state?.url === who.clientUrl))
     throw new Refusal(`this machine's member runs, but not at ${who.peerUrl}: correct ${host.layout.configFile}`);

@@ -141,7 +141,10 @@ async function recoverAnew(
   // The backup may be down for the same cause as the cluster, which must not prevent the recovery.
   const warnOnly = (step: Step): Step => ({
     name: step.name,
-    run: () => Promise.resolve().then(() => step.run()).catch((error: unknown) => context.report.warn(messageOf(error))),
+    run: () =>
+      Promise.resolve()
+        .then(() => step.run())
+        .catch((error: unknown) => context.report.warn(messageOf(error))),
   });
   await runSteps(context, `Recovering from ${chosen.source} as a new cluster with the member ${machine.name}.`, [
     ...setup.backupSteps().map(warnOnly),
@@ -177,7 +180,9 @@ async function whileStopped<T>(
       `cluster ${serving.clusterId} serves with a quorum: use \`quorate join\`, with --replace for a lost member`,
     );
   const view = views.find((each) => each !== undefined);
-  const wasRunning = installed !== undefined && (await requireNoQuorum(context, installed, 'check `quorate members` and `quorate certs`'));
+  const wasRunning =
+    installed !== undefined &&
+    (await requireNoQuorum(context, installed, 'check `quorate members` and `quorate certs`'));
   if (wasRunning) context.report.say("Stopping this machine's member, which has no quorum, to read its directory.");
   if (wasRunning) await context.host.stop(dataDir);
   try {

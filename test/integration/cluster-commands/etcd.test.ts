@@ -19,26 +19,34 @@ if (version === undefined) console.warn(`skipped: ${NO_ETCD}`);
 else if (isTooOld) console.warn(`skipped: joining etcd: ${version} is too old; set ETCD_BIN_DIR to a newer one`);
 else console.warn(`skipped: the refusal of an old etcd: ${version} may be joined`);
 
-test.runIf(isTooOld)('join refuses an etcd that is too old, and leave removes its member', { timeout: 600_000 }, async () => {
-  const { machines, writer, joining, client } = await startEtcdCluster();
-  const [q1] = machines as [FolderMachine];
-  expect(await q1.refused('join', ...q1.identity, ...joining)).toContain(`runs etcd ${version}: upgrade it`);
-  expect((await q1.run('leave', '--name', 'e1', ...client)).out).toContain('Voters: e2, e3.');
-  await writer.expectNoLoss();
-});
-
-test.runIf(version !== undefined && !isTooOld)('three etcd members become three quorate members', { timeout: 1_200_000 }, async () => {
-  const { machines, writer, joining } = await startEtcdCluster();
-  for (const [at, machine] of machines.entries()) {
-    await machine.run('join', ...machine.identity, ...joining);
-    await machine.run('leave', '--name', `e${at + 1}`);
+test.runIf(isTooOld)(
+  'join refuses an etcd that is too old, and leave removes its member',
+  { timeout: 600_000 },
+  async () => {
+    const { machines, writer, joining, client } = await startEtcdCluster();
+    const [q1] = machines as [FolderMachine];
+    expect(await q1.refused('join', ...q1.identity, ...joining)).toContain(`runs etcd ${version}: upgrade it`);
+    expect((await q1.run('leave', '--name', 'e1', ...client)).out).toContain('Voters: e2, e3.');
     await writer.expectNoLoss();
-  }
-  const [q1] = machines as [FolderMachine];
-  expect((await q1.run('members')).out.match(/^\S+(?=.* ok +quorate )/gm)).toEqual(['q1', 'q2', 'q3']);
-  expect(q1.read('quorate.yaml')).toContain('quota-backend-bytes: 4000000000');
-  expect(q1.read('quorate.yaml')).not.toMatch(/auto-compaction|state: new/);
-});
+  },
+);
+
+test.runIf(version !== undefined && !isTooOld)(
+  'three etcd members become three quorate members',
+  { timeout: 1_200_000 },
+  async () => {
+    const { machines, writer, joining } = await startEtcdCluster();
+    for (const [at, machine] of machines.entries()) {
+      await machine.run('join', ...machine.identity, ...joining);
+      await machine.run('leave', '--name', `e${at + 1}`);
+      await writer.expectNoLoss();
+    }
+    const [q1] = machines as [FolderMachine];
+    expect((await q1.run('members')).out.match(/^\S+(?=.* ok +quorate )/gm)).toEqual(['q1', 'q2', 'q3']);
+    expect(q1.read('quorate.yaml')).toContain('quota-backend-bytes: 4000000000');
+    expect(q1.read('quorate.yaml')).not.toMatch(/auto-compaction|state: new/);
+  },
+);
 
 async function startEtcdCluster() {
   const work = workDirectory();
@@ -52,9 +60,15 @@ async function startEtcdCluster() {
   const key = newKey();
   const cert = await authority.issue({ commonName: 'etcd', hosts: ['127.0.0.1'], usages: ['server', 'client'] }, key);
   const ca = authority.certificate.toString();
-  const tls = { 'cert-file': file('e.crt', cert), 'key-file': file('e.key', key), 'trusted-ca-file': file('ca.crt', ca) };
+  const tls = {
+    'cert-file': file('e.crt', cert),
+    'key-file': file('e.key', key),
+    'trusted-ca-file': file('ca.crt', ca),
+  };
   const url = async (): Promise<string> => `https://127.0.0.1:${await freePort()}`;
-  const members = await Promise.all(['e1', 'e2', 'e3'].map(async (name) => ({ name, client: await url(), peer: await url() })));
+  const members = await Promise.all(
+    ['e1', 'e2', 'e3'].map(async (name) => ({ name, client: await url(), peer: await url() })),
+  );
   for (const { name, client, peer } of members) {
     const config = {
       name,
@@ -70,7 +84,9 @@ async function startEtcdCluster() {
       'client-transport-security': { ...tls, 'client-cert-auth': true },
       'peer-transport-security': { ...tls, 'client-cert-auth': true },
     };
-    const etcd = spawn(etcdToolPath('etcd'), ['--config-file', file(`${name}.json`, JSON.stringify(config))], { stdio: 'ignore' });
+    const etcd = spawn(etcdToolPath('etcd'), ['--config-file', file(`${name}.json`, JSON.stringify(config))], {
+      stdio: 'ignore',
+    });
     const exited = once(etcd, 'exit');
     onTestFinished(async () => void (etcd.kill('SIGKILL') && (await exited)));
   }

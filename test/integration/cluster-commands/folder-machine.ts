@@ -132,7 +132,10 @@ export class FolderMachine {
     if (this.isRunning) return;
     this.log = '';
     const script = this.#startCommand.replace(/^(?:set -a; .*?; )?/, '$&exec ');
-    this.#member = spawn('sh', ['-c', script], { env: { ...process.env, ...this.env }, stdio: ['ignore', 'ignore', 'pipe'] });
+    this.#member = spawn('sh', ['-c', script], {
+      env: { ...process.env, ...this.env },
+      stdio: ['ignore', 'ignore', 'pipe'],
+    });
     this.#member.stderr?.on('data', (chunk) => (this.log += String(chunk)));
   }
 
@@ -143,7 +146,9 @@ export class FolderMachine {
   /** Waits until the member has served since its latest start. */
   ready(): Promise<void> {
     const isReady = (): Promise<boolean> => Promise.resolve(this.log.includes('ready to serve client requests'));
-    return until(`${this.name} serves`, isReady, WAIT_MS).catch(() => expect.fail(`${this.name} does not serve:\n${this.log}`));
+    return until(`${this.name} serves`, isReady, WAIT_MS).catch(() =>
+      expect.fail(`${this.name} does not serve:\n${this.log}`),
+    );
   }
 
   #succeeded(words: readonly string[], result: Result): Result {

@@ -24,7 +24,10 @@ test('concurrent joins, expired certificates and a rotation of the CA', { timeou
   expect(JSON.parse((await q1.run('members', '-w', 'json')).out).members).toHaveLength(1);
   q2.obeys = true;
 
-  const [, piped] = await Promise.all([q2.run('join', second), q3.attempt(['join', '-'], {}, readFileSync(third, 'utf8'))]);
+  const [, piped] = await Promise.all([
+    q2.run('join', second),
+    q3.attempt(['join', '-'], {}, readFileSync(third, 'utf8')),
+  ]);
   expect(piped.status, piped.error).toBe(0);
   expect((await q1.run('members')).out.match(/ (?:leader|voter) +ok /g)).toHaveLength(3);
 

@@ -43,7 +43,9 @@ test('every quorate subcommand and flag in the docs exists', async () => {
   const server = [...optionNames()].map(([name]) => `--${name}`);
   for (const { page, words } of calls) {
     const flags = words.filter((word) => word.startsWith('--')).map((word) => word.replace(/=.*/s, ''));
-    const command = words.slice(0, ['snapshot', 'certs'].includes(words[0] ?? '') ? 2 : 1).filter((word) => !word.startsWith('-'));
+    const command = words
+      .slice(0, ['snapshot', 'certs'].includes(words[0] ?? '') ? 2 : 1)
+      .filter((word) => !word.startsWith('-'));
     const known = command.length === 0 ? server : await flagsOf(command);
     expect(
       flags.filter((flag) => !known.includes(flag)),

@@ -4,7 +4,9 @@ import { COMMANDS } from '#adapters/config/commands.ts';
 import type { Context } from '../../cluster/steps.ts';
 import { guarded, text, type Args } from '../data/command-parts.ts';
 import type { Output } from '../output.ts';
+import type * as Certs from './certs.ts';
 import type { Outcome } from './context.ts';
+import type * as Membership from './membership.ts';
 
 type OptionTable = Readonly<Record<string, Options>>;
 type Run = (context: Context, args: Args) => Promise<Outcome>;
@@ -47,8 +49,8 @@ const CONNECTION: OptionTable = {
 };
 const OTHER_MEMBER: OptionTable = { name: string('the name or ID of a quorate or etcd member', "this machine's") };
 
-const membership = (): Promise<typeof import('./membership.ts')> => import('./membership.ts');
-const certs = (): Promise<typeof import('./certs.ts')> => import('./certs.ts');
+const membership = (): Promise<typeof Membership> => import('./membership.ts');
+const certs = (): Promise<typeof Certs> => import('./certs.ts');
 
 /** The usage in yargs' notation, the options, and the code. */
 type Definition = readonly [string, OptionTable, () => Promise<Run>];

@@ -113,7 +113,10 @@ export function optional(args: Args, name: string): string | undefined {
 }
 
 export function listOf(args: Args, name: string): string[] {
-  return [args[name] ?? []].flat().map(String).flatMap((each) => each.split(',').filter(Boolean));
+  return [args[name] ?? []]
+    .flat()
+    .map(String)
+    .flatMap((each) => each.split(',').filter(Boolean));
 }
 
 export function givenMachine(args: Args): MachineChoice {

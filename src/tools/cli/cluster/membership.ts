@@ -122,7 +122,9 @@ function changed({ report }: Context, view: ClusterView, result: string, json: o
 export async function runMembers(context: Context, args: Args): Promise<Outcome> {
   const api = context.connect();
   const view = await api.observe(anyEndpoints(args, context.host));
-  const expiries = await Promise.all(view.members.map(async ({ state }) => state && (await api.certificateExpiresMs(state.url))));
+  const expiries = await Promise.all(
+    view.members.map(async ({ state }) => state && (await api.certificateExpiresMs(state.url))),
+  );
   const commitIndex = view.members.find(({ state }) => state?.isLeader)?.state?.commitIndex;
   const members = view.members.map((member, at) => {
     const { id, name, clientUrls, peerUrls, state, problem } = member;

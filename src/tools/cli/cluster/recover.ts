@@ -30,7 +30,10 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     const from = chosen === undefined || chosen === BACKUP ? chosen : resolve(chosen);
     const dirs = new Set([
       ...(hasData(setup.dataDir) ? [setup.dataDir] : []),
-      ...[args['path'] ?? []].flat().map(String).map((path) => resolve(path)),
+      ...[args['path'] ?? []]
+        .flat()
+        .map(String)
+        .map((path) => resolve(path)),
       ...(from === undefined || from === BACKUP ? [] : [from]),
     ]);
     let states: object[] = [];

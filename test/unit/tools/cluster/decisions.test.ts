@@ -12,7 +12,14 @@ function down(name: string, more: Partial<MemberView> = {}): MemberView {
 
 /** `connectedTo` has one character per ID. */
 function up(name: string, connectedTo: string, more: Partial<MemberState> = {}): MemberView {
-  const status = { url: '', memberId: name.slice(1), clusterId: 'c', commitIndex: 9, appliedIndex: 9, databaseBytes: 0 };
+  const status = {
+    url: '',
+    memberId: name.slice(1),
+    clusterId: 'c',
+    commitIndex: 9,
+    appliedIndex: 9,
+    databaseBytes: 0,
+  };
   const state: MemberState = {
     ...status,
     isLeader: false,
@@ -41,7 +48,9 @@ describe('stopping and removing', () => {
   test('a learner and a voter that does not serve do not count', () => {
     const learner = { ...up('q4', '12'), isLearner: true };
     expect(whyNotStop(cluster(...DEGRADED.members, learner), '1')).toBeDefined();
-    expect(whyNotStop(cluster(up('q1', '23'), up('q2', '13'), up('q3', '12', { isServing: false })), '1')).toBeDefined();
+    expect(
+      whyNotStop(cluster(up('q1', '23'), up('q2', '13'), up('q3', '12', { isServing: false })), '1'),
+    ).toBeDefined();
   });
 
   test('the only link between the others may not stop', () => {

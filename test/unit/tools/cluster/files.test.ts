@@ -1,7 +1,7 @@
 /** The files that the cluster commands write, and the input that they refuse. No member runs. */
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -18,7 +18,8 @@ import { environmentText, mergeSettings, parseEnvironment } from '#tools/cluster
 import { MEMBER_UNIT, memberDropIn } from '#tools/cluster/units.ts';
 import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
 
-const example = (name: string): string => readFileSync(join(import.meta.dirname, '../../../../deploy/systemd', name), 'utf8');
+const example = (name: string): string =>
+  readFileSync(join(import.meta.dirname, '../../../../deploy/systemd', name), 'utf8');
 
 const SILENT = { say: () => {}, note: () => {}, warn: () => {} };
 
@@ -41,14 +42,21 @@ describe('the layout of a cluster that is set up by hand', () => {
   });
 
   test('options that could begin a cluster are not passed on', () => {
-    const options = { 'force-new-cluster': true, 'restore-from': 'file:///b', 'initial-cluster-state': 'new', 'max-txn-ops': 9 };
+    const options = {
+      'force-new-cluster': true,
+      'restore-from': 'file:///b',
+      'initial-cluster-state': 'new',
+      'max-txn-ops': 9,
+    };
     expect(sharedOptions(options)).toEqual({ 'max-txn-ops': 9 });
   });
 });
 
 describe('text from the operator', () => {
   test('an ambiguous address is asked for', () => {
-    expect(() => chooseMachine([{ name: 'q1' }], ['10.0.0.1', 'fd00::1'])).toThrow('(10.0.0.1, fd00::1): give --address');
+    expect(() => chooseMachine([{ name: 'q1' }], ['10.0.0.1', 'fd00::1'])).toThrow(
+      '(10.0.0.1, fd00::1): give --address',
+    );
     expect(chooseMachine([{ name: 'q1', address: '[FD00:0::1]' }], []).address).toBe('fd00::1');
   });
 
@@ -72,18 +80,22 @@ describe('text from the operator', () => {
   });
 });
 
-test.for(['rsa', 'ed25519'] as const)('a CA with an %s key renews a certificate with its names and key', async (type) => {
-  const { privateKey } = type === 'rsa' ? generateKeyPairSync(type, { modulusLength: 2048 }) : generateKeyPairSync(type);
-  const authority = await Authority.create('ca', privateKey.export({ type: 'pkcs8', format: 'pem' }).toString());
-  const first = await Authority.create('earlier', newKey());
-  const pem = await first.issue({ commonName: 'a,b', hosts: ['q1', '::1'], usages: ['server'] }, newKey(), DAY_MS);
-  const [old, renewed] = certificatesIn(pem + (await authority.renew(pem)));
-  expect(renewed!.checkIssued(authority.certificate) && renewed!.verify(authority.certificate.publicKey)).toBe(true);
-  expect(renewed!.publicKey.equals(old!.publicKey)).toBe(true);
-  for (const field of ['subject', 'subjectAltName', 'keyUsage', 'validFrom'] as const)
-    expect(renewed![field]).toEqual(old![field]);
-  expect(renewed!.validToDate.getTime()).toBeGreaterThan(Date.now() + 364 * DAY_MS);
-});
+test.for(['rsa', 'ed25519'] as const)(
+  'a CA with an %s key renews a certificate with its names and key',
+  async (type) => {
+    const { privateKey } =
+      type === 'rsa' ? generateKeyPairSync(type, { modulusLength: 2048 }) : generateKeyPairSync(type);
+    const authority = await Authority.create('ca', privateKey.export({ type: 'pkcs8', format: 'pem' }).toString());
+    const first = await Authority.create('earlier', newKey());
+    const pem = await first.issue({ commonName: 'a,b', hosts: ['q1', '::1'], usages: ['server'] }, newKey(), DAY_MS);
+    const [old, renewed] = certificatesIn(pem + (await authority.renew(pem)));
+    expect(renewed!.checkIssued(authority.certificate) && renewed!.verify(authority.certificate.publicKey)).toBe(true);
+    expect(renewed!.publicKey.equals(old!.publicKey)).toBe(true);
+    for (const field of ['subject', 'subjectAltName', 'keyUsage', 'validFrom'] as const)
+      expect(renewed![field]).toEqual(old![field]);
+    expect(renewed!.validToDate.getTime()).toBeGreaterThan(Date.now() + 364 * DAY_MS);
+  },
+);
 
 test('a busy port and a voter that never connects are named', async () => {
   const machine = chooseMachine([{ name: 'q2', address: '127.0.77.2', port: 9874 }], []);
@@ -101,7 +113,9 @@ describe('a machine after init', () => {
     const dir = mkdtempSync(join(tmpdir(), 'quorate-init-'));
     onTestFinished(() => rmSync(dir, { recursive: true }));
     const run = (...words: string[]): Promise<CommandResult> => runQuorate(...words, '--dir', dir);
-    expect(await run('init', '--name', 'q1', '--address', '127.0.77.1', '--port', '9871')).toMatchObject({ exitCode: 0 });
+    expect(await run('init', '--name', 'q1', '--address', '127.0.77.1', '--port', '9871')).toMatchObject({
+      exitCode: 0,
+    });
     return { dir, run };
   }
 
@@ -131,6 +145,8 @@ describe('a machine after init', () => {
   test('certs warns of the CA and of clients, which the timer does not renew', async () => {
     const { dir, run } = await initialized();
     await run('certs', 'issue', 'app', '--out', join(dir, 'out'));
+    copyFileSync(join(dir, 'out/app.crt'), join(dir, 'out/other.crt'));
+    expect((await run('certs', 'issue', 'other', '--out', join(dir, 'out'))).error).toContain('certificate of CN=app');
     const warningsIn = (days: number): string[] =>
       certificateWarnings(listCertificates(layoutOf(dir, ''), Date.now() + days * DAY_MS), true);
     expect(warningsIn(240)).toEqual([]);
