@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { until } from './until.ts';
 
-const PAUSE_MS = 50;
+const PAUSE_MS = 100;
 const CALL_TIMEOUT_MS = 5000;
 const WAIT_MS = 120_000;
 

@@ -51,7 +51,6 @@ describe.skipIf(SYSTEMD_ROOT === undefined)('on real systemd', { timeout: 3_600_
     await add(q1, firstQ3);
     const kept = q1.read('/root/q2.invitation');
     expect((await q2.run(step('members'))).match(/ ok /g)).toHaveLength(3);
-    expect(await q2.run('quorate invite >redirected; stat -c %a redirected')).toMatch(/^600$/m);
     expect(await q2.attempt('runuser -u quorate -- cat /etc/quorate/ca.key')).toMatchObject({ isOk: false });
 
     // A dead machine is replaced, once its peers have noticed the silence.
@@ -108,6 +107,7 @@ describe.skipIf(SYSTEMD_ROOT === undefined)('on real systemd', { timeout: 3_600_
     const variables = `AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY='te$t"' AWS_EC2_METADATA_DISABLED=true`;
     const url = newS3Url(s3.port);
     await q1.run(`${variables} ${init} '${url}'`);
+    expect(await q1.run('quorate invite >redirected; stat -c %a redirected')).toMatch(/^600$/m);
     expect(await q1.run('tr "\\0" "\\n" </proc/$(systemctl show -P MainPID quorate)/environ | grep AWS')).toContain(
       'KEY=te$t"\n',
     );
