@@ -52,7 +52,14 @@ export const PARTS: readonly Part[] = [
   {
     name: 'control-plane',
     summary: 'The compliance suite, undo and the chart on a real control plane',
-    script: ['test', 'own-plane.test.ts', 'undo-control-plane.test.ts', 'cluster-commands/api-server', 'test/k8s/chart.test.ts', '--maxWorkers=1'],
+    script: [
+      'test',
+      'own-plane.test.ts',
+      'undo-control-plane.test.ts',
+      'cluster-commands/api-server',
+      'test/k8s/chart.test.ts',
+      '--maxWorkers=1',
+    ],
     missing: programsIn('KUBEBUILDER_ASSETS', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl'),
   },
   {

@@ -49,7 +49,8 @@ export function planJoin(view: ClusterView, record: JoinRecord, joiner: Joiner):
   const lost = view.members.find(({ id }) => id === record.replaced?.id);
   const obstacle = lost && whyNotReplace(view, lost);
   // The peers notice a dead member only after some seconds.
-  if (lost !== undefined && obstacle !== undefined) throw new (lost.state === undefined ? Error : Refusal)(`cannot replace ${labelOf(lost)}: ${obstacle}`);
+  if (lost !== undefined && obstacle !== undefined)
+    throw new (lost.state === undefined ? Error : Refusal)(`cannot replace ${labelOf(lost)}: ${obstacle}`);
   const members = view.members.filter((member) => member !== lost);
   const self = members.find(({ peerUrls }) => peerUrls.includes(joiner.peerUrl));
   for (const other of members.filter((member) => member !== self)) {

@@ -132,9 +132,7 @@ class Join {
       const learner = this.#view.members.find(({ isLearner }) => isLearner);
       if (learner !== undefined) {
         const label = labelOf(learner);
-        throw new Error(
-          `${label} is joining; if it was abandoned, run \`quorate leave --name ${label}\``,
-        );
+        throw new Error(`${label} is joining; if it was abandoned, run \`quorate leave --name ${label}\``);
       }
       this.#update({ hasAdded: true, hasPromoted: false, isDone: false });
       await this.#api.addLearner(leaderOf(this.#view).state.url, peerUrlOf(machine));

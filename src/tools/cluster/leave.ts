@@ -35,8 +35,7 @@ export async function leave(context: Context, endpoints: readonly string[], who:
     view = await observeQuorum(api, remaining, view.clusterId);
     const listed = view.members.find(({ id }) => id === member?.id);
     const obstacle = listed && whyNotRemove(view, listed.id);
-    if (listed !== undefined && obstacle !== undefined)
-      throw new Error(`${labelOf(listed)} cannot leave: ${obstacle}`);
+    if (listed !== undefined && obstacle !== undefined) throw new Error(`${labelOf(listed)} cannot leave: ${obstacle}`);
     return listed;
   };
   /** Repeats `change` on a fresh view until it has nothing left to do. */
