@@ -1,10 +1,10 @@
 /** Starts a complete server in this process. The command, the package's startServer() and tests use it. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { ETCD_COMPAT_VERSION } from '#adapters/config/version.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { openBackup, type OpenedBackup } from '#member/wiring/backup.ts';
 import type { BootstrapRecord } from '#member/wiring/bootstrap-record.ts';
 import { Scope } from '#server/scope.ts';
+import { endsWithin } from '#server/sleep.ts';
 import { findInitialCluster } from '#member/bootstrap/initial-members.ts';
 import { clientLimits } from '#member/frontend/client-limits.ts';
 import { FrontEnd } from '#member/frontend/front-end.ts';
@@ -97,7 +97,7 @@ export async function runServer(config: ServerConfig, deps: StartParts): Promise
     return await openServer(config, deps, scope);
   } catch (error) {
     const reason: unknown = scope.signal.aborted ? scope.signal.reason : error;
-    await Promise.race([scope.close().catch(() => {}), sleep(CLOSE_DEADLINE_MS, undefined, { ref: false })]);
+    await endsWithin(new NodeClock(), CLOSE_DEADLINE_MS, scope.close()).catch(() => {});
     throw reason;
   } finally {
     signal?.removeEventListener('abort', cancel);
@@ -177,6 +177,8 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   frontEnd.usage.start();
   listeners.openToClients(frontEnd.sinks);
   logger.info('ready to serve client requests');
+  // An abort after the last wait has ended the member's periodic work. No request has been read yet.
+  scope.signal.throwIfAborted();
 
   const stop = async (): Promise<void> => {
     try {

@@ -74,7 +74,8 @@ async function startMembers(options: api.ServerOptions, dir: string): Promise<Em
       const mayRetry = count === 1 || peerUrls !== undefined || isNewCluster;
       if (!isPortTaken || !mayRetry || tries === PORT_TRIES) throw error;
       // These directories hold only the peer ports of this attempt. No client has learned its endpoints.
-      if (isNewCluster) for (const dataDir of dataDirs) await rm(dataDir, { recursive: true, force: true });
+      const written = dataDirs.filter((_, at) => isNewCluster && members[at]?.hasUsedDirectory === true);
+      for (const dataDir of written) await rm(dataDir, { recursive: true, force: true });
     }
   }
 }
@@ -142,6 +143,8 @@ interface Run {
 class EmbeddedMember implements api.Member {
   readonly name: string;
   readonly endpoint: string;
+  /** A start has held the directory's lock. Until then, any files in it are another program's. */
+  hasUsedDirectory = false;
   readonly #flags: FlagValues;
   readonly #onLog: ((line: string) => void) | undefined;
   /** Set while the member is starting or serving. */
@@ -194,6 +197,7 @@ class EmbeddedMember implements api.Member {
       logger: createLogger(command.config.log, output),
       signal: starting.signal,
       catchesExceptions: true,
+      onRunMark: () => (this.hasUsedDirectory = true),
       onFatal: (what, error) => {
         const failure = new Error(`${this.name}: ${what}: ${error.message}`, { cause: error });
         this.#failure ??= failure;

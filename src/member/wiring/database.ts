@@ -74,7 +74,11 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
         stream: (order) => streamSnapshot(services.server, order),
         databaseBytes: () => state.backend.sizeBytes(),
       },
-      meta: () => appliedRows(appliedNow(consensus), cluster.version),
+      meta: () => {
+        // The buffer may hold a part of an entry. The backup's last upload, for example, must not store that.
+        if (flusher.isAbandoned) throw new Error('cannot take a snapshot: the member has failed');
+        return appliedRows(appliedNow(consensus), cluster.version);
+      },
       version: () => storedStorageVersion(cluster.version) ?? '',
       seconds: metrics.disk.backendSnapshotDuration,
     }),

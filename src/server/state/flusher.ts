@@ -146,6 +146,11 @@ export class Flusher {
     return this.#deps.buffer.bytes >= this.#options.pendingBytesMax;
   }
 
+  /** See abandonBuffer(). */
+  get isAbandoned(): boolean {
+    return this.#isAbandoned;
+  }
+
   /** Call after applying entries. Starts or schedules a flush. */
   noteApplied(): void {
     if (this.#deps.buffer.bytes >= this.#options.flushBytes) this.#start();

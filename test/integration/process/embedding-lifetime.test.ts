@@ -3,6 +3,7 @@ import { AsyncLocalStorage, createHook } from 'node:async_hooks';
 import { randomBytes } from 'node:crypto';
 import {
   existsSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -127,7 +128,7 @@ async function makeMember() {
 
 /** Returns the function that frees the port. */
 async function occupy(port: number): Promise<() => Promise<unknown>> {
-  const other = createServer();
+  const other = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => other.listen(port, '127.0.0.1', resolve));
   const free = (): Promise<unknown> => new Promise((resolve) => other.close(resolve));
   onTestFinished(async () => void (await free()));
@@ -181,14 +182,25 @@ describe('a start leaves no timer, thread, socket, file or lock', { timeout: 120
     await expectNoLeak(dir, () => expect(run(flags)).rejects.toThrow('--auth-token'));
   });
 
-  test('when its last step throws', async () => {
-    const { dir, run } = await makeMember();
-    await expectNoLeak(dir, async () => {
+  test('when a step after the opening of the files fails or is cancelled, with backup, TLS and tracing', async () => {
+    const { dir, run, cancel } = await makeMember();
+    const backup = `file://${temporaryDir()}`;
+    const flags = [
+      `--backup-to=${backup}`,
+      `--restore-from=${backup}`,
+      '--auto-tls',
+      '--enable-distributed-tracing',
+      `--distributed-tracing-address=127.0.0.1:${await freePort()}`,
+      '--feature-gates=InitialCorruptCheck=true',
+    ];
+    await (await run(flags)).stop();
+    for (const step of ['distributed tracing setup enabled', 'initial corruption check passed', READY]) {
       const onLine = ({ msg }: LogLine): void => {
-        if (msg === READY) throw new Error('the last step fails');
+        if (msg === step) throw new Error(`fails at: ${step}`);
       };
-      await expect(run([], onLine)).rejects.toThrow('the last step fails');
-    });
+      await expectNoLeak(dir, () => expect(run(flags, onLine)).rejects.toThrow(`fails at: ${step}`));
+      await expectNoLeak(dir, () => cancel(flags, ({ msg }) => msg === step));
+    }
   });
 
   test('when it is cancelled while it waits for a quorum', async () => {
@@ -236,7 +248,42 @@ describe('the record of abnormal exits', { timeout: 60_000 }, () => {
   });
 });
 
+test('a member takes no snapshot of a state that an exception may have left incomplete', SLOW, async () => {
+  const { run } = await makeMember();
+  const failed = Promise.withResolvers<void>();
+  const server = await run([], undefined, { onFatal: () => failed.resolve(), catchesExceptions: true });
+  onTestFinished(() => server.stop());
+  server.member.server.clock.after(0, () => expect.unreachable('a bug'));
+  await failed.promise;
+  await expect(server.member.snapshots.open().then((snapshot) => snapshot.close())).rejects.toThrow(
+    'the member has failed',
+  );
+});
+
 describe('startServer', { timeout: 120_000 }, () => {
+  test('starts a new cluster on other ports if a peer port is taken at the last moment', async () => {
+    let taken: Promise<unknown> | undefined;
+    const onLog = (line: string): void => {
+      const port = /member2=http:\/\/127\.0\.0\.1:(\d+)/.exec(line)?.[1];
+      if (port !== undefined) taken ??= occupy(Number(port));
+    };
+    const server = await startServer({ members: 2, onLog });
+    await server.stop();
+    expect(taken).toBeDefined();
+  });
+
+  test('does not delete a directory that another program has created since the first attempt began', async () => {
+    const dataDir = temporaryDir();
+    const port = await freePort();
+    await occupy(port);
+    const starting = startServer({ members: 2, dataDir, flags: { 'listen-metrics-urls': `http://127.0.0.1:${port}` } });
+    const file = join(dataDir, 'member1', 'data');
+    mkdirSync(join(dataDir, 'member1'));
+    writeFileSync(file, '');
+    await expect(starting).rejects.toThrow('EADDRINUSE');
+    expect(existsSync(file)).toBe(true);
+  });
+
   test('starts a cluster again on its directory, and stops it while a member waits for a quorum', async () => {
     const dataDir = temporaryDir();
     const first = await startServer({ members: 3, dataDir });
