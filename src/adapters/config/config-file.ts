@@ -121,7 +121,7 @@ function shown(value: unknown): string {
 }
 
 /** The first document. YAML 1.1 as Go's library reads it: yes and on are booleans. */
-function parseYaml(path: string, text: string): unknown {
+export function parseYaml(path: string, text: string): unknown {
   try {
     const first = firstDocument(text);
     const document = first === undefined || first.errors.length === 0 ? first : repairedDocument(text, first);

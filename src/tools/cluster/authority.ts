@@ -29,6 +29,11 @@ export function certificatesIn(pem: string): X509Certificate[] {
   return blocks.map((block) => new X509Certificate(block));
 }
 
+/** A CA's file may also hold its key, which must not go where the certificates go. */
+export function onlyCertificates(pem: string): string {
+  return certificatesIn(pem).join('');
+}
+
 /** The host names and IP addresses of the certificates in `pem`. */
 export function hostsOf(pem: string): string[] {
   return certificatesIn(pem)

@@ -3,7 +3,7 @@ import type { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { DAY_MS } from '#core/base/human-duration.ts';
-import { Authority, certificatesIn, newKey, YEAR_MS } from './authority.ts';
+import { Authority, certificatesIn, newKey, onlyCertificates, YEAR_MS } from './authority.ts';
 import { ensureKey, makeDirectory, PUBLIC, readText, replaceFile, writeFile } from './files.ts';
 import { pairOf, ROLES, type Layout } from './host.ts';
 import { checkName } from './machine.ts';
@@ -48,10 +48,10 @@ function stateOf(
   cas: readonly X509Certificate[] | undefined,
   nowMs: number,
 ): ListedCertificate['state'] {
+  if (cas?.some(({ publicKey }) => certificate.verify(publicKey)) === false) return 'untrusted';
   const leftMs = certificate.validToDate.getTime() - nowMs;
   if (leftMs < 0) return 'expired';
   if (certificate.validFromDate.getTime() > nowMs) return 'not yet valid';
-  if (cas?.some(({ publicKey }) => certificate.verify(publicKey)) === false) return 'untrusted';
   return leftMs < (cas === undefined ? YEAR_MS : DUE_MS) ? 'due' : 'ok';
 }
 
@@ -66,6 +66,8 @@ export function certificateWarnings(certificates: readonly ListedCertificate[], 
     .filter(({ state }) => state !== 'ok')
     .map(({ path, kind, state, expires }) => {
       const problem = state === 'due' ? `expires on ${expires.slice(0, 10)}` : `is ${state}`;
+      if (kind === 'member' && state === 'untrusted' && hasCaKey)
+        return `${path} ${problem}; if another CA issued it on purpose, renew it there, and otherwise ${advice.member}`;
       return `${path} ${problem}; ${advice[kind]}`;
     });
 }
@@ -79,7 +81,7 @@ export function installedAuthority(layout: Layout): Authority {
 export function readCa({ caCertificates }: Layout): string {
   const pem = readText(caCertificates);
   if (pem === undefined) throw new Error(`there is no ${caCertificates}: run this as root on a member, or give --dir`);
-  return pem;
+  return onlyCertificates(pem);
 }
 
 export async function renewCertificates(context: Context, onlyDue: boolean): Promise<void> {
@@ -91,9 +93,10 @@ export async function renewCertificates(context: Context, onlyDue: boolean): Pro
   if (!onlyDue) host.installRenewalTimer();
 }
 
+/** The timer leaves another CA's certificate alone: clients may trust only that CA, and its names are unproven. */
 export function renewalSteps(layout: Layout, onlyDue: boolean): Step[] {
   return listCertificates(layout)
-    .filter(({ kind, state }) => kind === 'member' && !(onlyDue && state === 'ok'))
+    .filter(({ kind, state }) => kind === 'member' && !(onlyDue && (state === 'ok' || state === 'untrusted')))
     .map(({ path }) => ({
       name: `Renew ${path}`,
       run: async () => {

@@ -1,6 +1,7 @@
 /** Writes and reads the member's ordinary configuration file. */
-import { parse, stringify } from 'yaml';
+import { stringify } from 'yaml';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
+import { parseConfigFile, parseYaml } from '#adapters/config/config-file.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { readText } from './files.ts';
 import { pairOf, type Host, type Layout, type Role } from './host.ts';
@@ -50,10 +51,18 @@ export function requireInstalled(layout: Layout): Installed {
 }
 
 export function parseOptions(path: string, text: string): Options {
-  const options: unknown = parse(text) ?? {};
+  // An invitation is JSON, which has no bigint.
+  const asNumber = (_key: string, value: unknown): unknown => (typeof value === 'bigint' ? Number(value) : value);
+  const options: unknown = JSON.parse(JSON.stringify(parseYaml(path, text) ?? {}, asNumber));
   if (typeof options !== 'object' || Array.isArray(options)) throw new Error(`${path} must hold keys with values`);
   // The server matches keys in any case.
   return Object.fromEntries(Object.entries(options as Options).map(([key, value]) => [key.toLowerCase(), value]));
+}
+
+/** The keys that the server would ignore. Throws if a value is invalid. */
+export function ignoredKeys({ configFile }: Layout, options: Options): string[] {
+  const { warnings } = parseConfigFile(configFile, stringify(options, { version: '1.1' }));
+  return warnings.flatMap(({ fields: { key } }) => (typeof key === 'string' ? [key] : []));
 }
 
 /** The options that all members of a cluster have in common. */

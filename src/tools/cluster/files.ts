@@ -1,7 +1,8 @@
 /** File operations that leave either the old or the new state when they are interrupted. */
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
-import { codeOf } from '#core/base/thrown.ts';
+import { codeOf, messageOf } from '#core/base/thrown.ts';
+import { decodeText } from '#adapters/config/text-encoding.ts';
 import { tryLockFile } from '#adapters/platform/file-lock.ts';
 import { MEMBER_DIR } from '#member/bootstrap/directory/data-directory.ts';
 import type { Owner } from './host.ts';
@@ -19,7 +20,17 @@ export function readBytes(path: string): Buffer | undefined {
 }
 
 export function readText(path: string): string | undefined {
-  return readBytes(path)?.toString();
+  const bytes = readBytes(path);
+  return bytes && textOf(path, bytes);
+}
+
+/** Accepts the encodings that the server accepts in its configuration file. */
+export function textOf(name: string, bytes: Uint8Array): string {
+  try {
+    return decodeText(bytes);
+  } catch (error) {
+    throw new Error(`cannot read ${name}: ${messageOf(error)}`, { cause: error });
+  }
 }
 
 /** Creates missing folders as well. The modes do not depend on the umask. */
@@ -42,8 +53,8 @@ export function writeFile(path: string, content: string | Buffer, mode: number, 
 
 /** Keeps different earlier content as `<path>.previous`. */
 export function replaceFile(path: string, content: string, mode: number, owner?: Owner): void {
-  const previous = readText(path);
-  if (previous === content) return;
+  const previous = readBytes(path);
+  if (previous?.toString() === content) return;
   if (previous !== undefined) writeFile(`${path}.previous`, previous, SECRET);
   writeFile(path, content, mode, owner);
 }
@@ -58,7 +69,7 @@ export function ensureKey(path: string, create: () => string | Buffer, owner?: O
 export function makeDirectory(path: string, mode: number, owner?: Owner): void {
   if (fs.existsSync(path)) return;
   makeDirectory(dirname(path), 0o755);
-  fs.mkdirSync(path);
+  fs.mkdirSync(path, mode);
   fs.chmodSync(path, mode);
   if (owner !== undefined) fs.chownSync(path, owner.uid, owner.gid);
   sync(dirname(path));

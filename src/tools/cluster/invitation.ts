@@ -1,5 +1,7 @@
 /** An invitation holds everything that a new member needs, including the CA's key. No message may quote it. */
+import { lstatSync } from 'node:fs';
 import { requireInstalled } from './config-file.ts';
+import { readText, SECRET, writeFile } from './files.ts';
 import { checkAddress, checkName, checkPort, type MachineChoice } from './machine.ts';
 import { readRecord } from './record.ts';
 import { completeSettings, installedSettings, mergeSettings } from './settings.ts';
@@ -34,6 +36,23 @@ export async function invite(context: Context, machine: MachineChoice, given: Se
   const view = await retry(briefly(context), () => observeQuorum(context.connect(), endpoints));
   context.report.warn("the invitation holds the CA's key: it is a permanent root credential");
   return { kind: KIND, clusterId: view.clusterId, endpoints: endpointsOf(view.members), machine, settings };
+}
+
+/** An existing file may be the last copy of other keys, or a device such as /dev/stdout. */
+export function saveInvitation(path: string, invitation: Invitation): void {
+  const found = lstatSync(path, { throwIfNoEntry: false });
+  if (found !== undefined && !(found.isFile() && (found.size === 0 || hasKeys(path, invitation.settings))))
+    throw new Error(`${path} exists, and is not an invitation with the same keys: give another --out`);
+  writeFile(path, `${JSON.stringify(invitation, undefined, 2)}\n`, SECRET);
+}
+
+function hasKeys(path: string, { caKey, backupKey }: ClusterSettings): boolean {
+  try {
+    const { settings } = parseInvitation(readText(path) ?? '');
+    return settings.caKey === caKey && settings.backupKey === backupKey;
+  } catch {
+    return false;
+  }
 }
 
 export function parseInvitation(text: string): Invitation {

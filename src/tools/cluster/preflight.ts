@@ -6,6 +6,7 @@ import { connect, createServer } from 'node:net';
 import { dirname } from 'node:path';
 import { humanSize } from '#core/base/human-size.ts';
 import { codeOf, messageOf } from '#core/base/thrown.ts';
+import { trustEveryCa } from '#adapters/platform/tls/tls-server.ts';
 import { spaceOf } from '#adapters/platform/volume.ts';
 import { hostAndPort, listenHostOf, peerUrlOf, type Machine } from './machine.ts';
 import { retry, type Context } from './steps.ts';
@@ -64,10 +65,11 @@ export async function checkInbound(
 ): Promise<void> {
   const seen = new Set<unknown>();
   let tlsError = '';
-  const server = createHttpsServer({ ...credentials, requestCert: true, allowPartialTrustChain: true }, (request) => {
+  const server = createHttpsServer({ ...credentials, requestCert: true }, (request) => {
     seen.add(request.headers['x-server-from']);
     request.socket.destroy();
   }).on('tlsClientError', (error) => (tlsError = ` (a TLS handshake failed: ${messageOf(error).trim()})`));
+  trustEveryCa(server);
   const host = listenHostOf(machine);
   // Without a host, Node listens on IPv4 and IPv6, as the member does on 0.0.0.0.
   await once(server.listen({ port: machine.port + 1, ...(host !== '0.0.0.0' && { host }) }), 'listening');

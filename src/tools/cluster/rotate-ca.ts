@@ -12,6 +12,7 @@ import { Authority, certificatesIn, isSameKey, newKey } from './authority.ts';
 import { readCa, renewalSteps } from './certs.ts';
 import { requireInstalled } from './config-file.ts';
 import { asidePath, PUBLIC, readText, replaceFile, SECRET, writeFile } from './files.ts';
+import { pairOf } from './host.ts';
 import { briefly, retry, runSteps, type Context, type Step } from './steps.ts';
 import { labelOf } from './view.ts';
 
@@ -37,8 +38,11 @@ export async function rotateCa(context: Context, phase: Phase, pem: string): Pro
     if (oldKey !== undefined) writeFile(asidePath(layout.caKey), oldKey, SECRET);
     writeFile(layout.caKey, `${key}\n`, SECRET);
   };
-  // An expired CA leaves no working connection to protect, and none to check with.
-  const hasExpired = trusted.some(({ validToDate }) => validToDate < new Date());
+  // An expired CA leaves no working connection to protect, and none to check with. The new CA signs only after a check.
+  const [peer] = certificatesIn(readText(pairOf(layout, 'peer').cert) ?? '');
+  const hasExpired = trusted
+    .filter(({ publicKey }) => peer?.verify(publicKey) ?? true)
+    .every(({ raw, validToDate }) => raw.equals(next.certificate.raw) || validToDate < new Date());
   const check = (name: string, ca: string, earlier: Phase): Step[] =>
     hasExpired && phase === 'sign' ? [] : [{ name, run: () => checkMembers(context, next, ca, earlier) }];
   const steps: Record<Phase, () => Step[]> = {

@@ -1,6 +1,6 @@
 /** What all members of a cluster share: the CA, the options, and what the backup needs. */
 import { randomBytes } from 'node:crypto';
-import { Authority, newKey } from './authority.ts';
+import { Authority, newKey, onlyCertificates } from './authority.ts';
 import { sharedOptions, type Installed, type Options } from './config-file.ts';
 import { readBytes, readText } from './files.ts';
 import type { Layout } from './host.ts';
@@ -45,7 +45,7 @@ export function completeSettings(choice: SettingsChoice, advice: string): Cluste
   const { caCertificates, caKey, options = {}, backupKey, environment = {} } = choice;
   if (caCertificates === undefined || caKey === undefined)
     throw new Error(`the CA's ${caKey === undefined ? 'key' : 'certificate'} is missing: ${advice}`);
-  return { caCertificates, caKey, options, backupKey, environment };
+  return { caCertificates: onlyCertificates(caCertificates), caKey, options, backupKey, environment };
 }
 
 /** Adds a CA and a backup key, where a new cluster was given none. */

@@ -4,9 +4,10 @@ import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { DAY_MS } from '#core/base/human-duration.ts';
+import { safeText } from '#core/base/key-text.ts';
 import { parseEncryptionKey } from '#adapters/backup/key.ts';
 import { Authority, hostsOf, isSameKey, newKey } from './authority.ts';
-import { configText, readInstalled, type Installed } from './config-file.ts';
+import { configText, ignoredKeys, readInstalled, type Installed } from './config-file.ts';
 import * as files from './files.ts';
 import { pairOf, ROLES } from './host.ts';
 import { clientUrlOf, subjectOf, type Machine } from './machine.ts';
@@ -40,6 +41,8 @@ export class Setup {
     this.#checkKeys();
     this.#checkClock();
     this.#configText([]);
+    const ignored = ignoredKeys(context.host.layout, settings.options).map(safeText);
+    if (ignored.length > 0) context.report.warn(`the server ignores these settings: ${ignored.join(', ')}`);
   }
 
   /** For requests before this machine has certificates. Both client and peer ports accept them. */

@@ -13,7 +13,7 @@ const TIMER = 'quorate-certs.timer';
 const SERVICE_UID = '2379';
 const RESTARTS_MAX = 3;
 /** The unit's ProtectHome and PrivateTmp hide these. */
-const HIDDEN = /^\/(?:root|home|run\/user|tmp|var\/tmp)\//;
+const HIDDEN = /^\/(?:root|home|run\/user|tmp|var\/tmp)(?:\/|$)/;
 
 export function hasSystemd(): boolean {
   return process.getuid?.() === 0 && existsSync('/run/systemd/system');

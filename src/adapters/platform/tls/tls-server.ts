@@ -93,7 +93,7 @@ export function createTlsServer(options: TlsServerOptions): net.Server {
  * `allowPartialTrustChain` whenever it builds its context, so this sets it through a private field. If that field
  * disappears, only self-signed CAs are trusted, which fails closed.
  */
-function trustEveryCa(server: tls.Server): void {
+export function trustEveryCa(server: tls.Server): void {
   const { _sharedCreds: shared } = server as unknown as {
     readonly _sharedCreds?: { readonly context?: { readonly setAllowPartialTrustChain?: () => void } };
   };

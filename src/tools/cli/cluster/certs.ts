@@ -5,7 +5,7 @@ import { stringify } from 'yaml';
 import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { certificateWarnings, issueClient, listCertificates, readCa, renewCertificates } from '../../cluster/certs.ts';
-import { SECRET, writeFile } from '../../cluster/files.ts';
+import { SECRET, textOf, writeFile } from '../../cluster/files.ts';
 import { PHASES, rotateCa, type Phase } from '../../cluster/rotate-ca.ts';
 import { newCa } from '../../cluster/settings.ts';
 import type { Context } from '../../cluster/steps.ts';
@@ -78,6 +78,7 @@ const AFTER_PHASE: Readonly<Record<Phase, string>> = {
 
 export async function runRotateCa(context: Context, args: Args): Promise<Outcome> {
   const phase = PHASES.find((each) => each === text(args, 'phase')) ?? 'trust';
-  await locked(context, () => rotateCa(context, phase, readFileSync(text(args, 'file'), 'utf8')));
+  const file = text(args, 'file');
+  await locked(context, () => rotateCa(context, phase, textOf(file, readFileSync(file))));
   return { lines: [`${AFTER_PHASE[phase]}.`], json: { phase, certificates: listCertificates(context.host.layout) } };
 }

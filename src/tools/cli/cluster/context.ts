@@ -3,10 +3,10 @@ import { randomUUID } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { text as readStream } from 'node:stream/consumers';
+import { buffer as readStream } from 'node:stream/consumers';
 import { codeOf } from '#core/base/thrown.ts';
 import { parseOptions, readInstalled } from '../../cluster/config-file.ts';
-import { lockDirectory, SECRET, writeFile } from '../../cluster/files.ts';
+import { lockDirectory, SECRET, textOf, writeFile } from '../../cluster/files.ts';
 import { folderHost } from '../../cluster/folder-host.ts';
 import { pairOf, type Host } from '../../cluster/host.ts';
 import { parseInvitation, type Invitation } from '../../cluster/invitation.ts';
@@ -133,12 +133,19 @@ export function givenSettings(args: Args): SettingsChoice {
     const path = optional(args, name);
     return path === undefined ? undefined : readFileSync(path);
   };
+  const readAsText = (name: string): string | undefined => {
+    const bytes = read(name);
+    return bytes && textOf(text(args, name), bytes);
+  };
+  const options = readAsText('settings') ?? '';
+  if (options.includes('PRIVATE KEY-----'))
+    throw new BadArguments('--settings holds a private key, and all users can read the configuration file');
   const backupUrl = optional(args, 'backup-to');
   return {
-    caCertificates: read('cacert')?.toString(),
-    caKey: read('ca-key')?.toString(),
+    caCertificates: readAsText('cacert'),
+    caKey: readAsText('ca-key'),
     options: {
-      ...parseOptions(text(args, 'settings'), read('settings')?.toString() ?? ''),
+      ...parseOptions(text(args, 'settings'), options),
       ...(backupUrl !== undefined && { 'backup-to': backupUrl }),
     },
     backupKey: read('backup-key-file')?.toString('base64'),
@@ -148,13 +155,12 @@ export function givenSettings(args: Args): SettingsChoice {
 
 /** `-` is standard input. */
 export async function readInvitation(path: string): Promise<Invitation> {
-  if (path === '-') return parseInvitation(await readStream(process.stdin));
-  let content: string;
+  let content: Buffer;
   try {
-    content = readFileSync(path, 'utf8');
+    content = path === '-' ? await readStream(process.stdin) : readFileSync(path);
   } catch (error) {
     // The argument is not quoted, because it may be the invitation itself.
     throw new Error(`cannot read the invitation (${String(codeOf(error))}): give a file, or - for standard input`);
   }
-  return parseInvitation(content);
+  return parseInvitation(textOf('the invitation', content));
 }

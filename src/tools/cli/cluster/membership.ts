@@ -4,9 +4,9 @@ import { resolve } from 'node:path';
 import { messageOf } from '#core/base/thrown.ts';
 import { bootstrapDirectory } from '#member/offline/offline-member.ts';
 import { DEFAULT_OPTIONS, readInstalled, requireInstalled } from '../../cluster/config-file.ts';
-import { SECRET, writeFile } from '../../cluster/files.ts';
+import { SECRET } from '../../cluster/files.ts';
 import { init } from '../../cluster/init.ts';
-import { invite } from '../../cluster/invitation.ts';
+import { invite, saveInvitation } from '../../cluster/invitation.ts';
 import { join } from '../../cluster/join.ts';
 import { findMember, leave } from '../../cluster/leave.ts';
 import { chooseMachine, clientUrlOf, interfaceAddresses, type MachineChoice } from '../../cluster/machine.ts';
@@ -33,6 +33,7 @@ export function runInit(context: Context, args: Args): Promise<Outcome> {
     const { layout, isManaged } = context.host;
     const installed = installedSettings(layout, readInstalled(layout));
     const choice = mergeSettings(givenSettings(args), installed, { options: DEFAULT_OPTIONS });
+    if ('ca-key' in args && choice.caCertificates === undefined) throw new BadArguments('give --cacert with --ca-key');
     const setup = setupOf(context, args, {}, await withNewKeys(choice));
     await init(setup, bootstrapDirectory);
     const { name } = setup.machine;
@@ -43,7 +44,7 @@ export function runInit(context: Context, args: Args): Promise<Outcome> {
       lines: [
         `${name} ${isManaged ? 'serves' : 'will serve'} at ${endpoint}.`,
         `Keep an invitation off this machine: \`recover\` needs its keys (${keys.join(', ')}).`,
-        'Next: quorate invite --name NAME --address ADDRESS >NAME.invitation',
+        'Next: quorate invite --name NAME --address ADDRESS --out NAME.invitation',
       ],
       json: { name, endpoint, configFile: layout.configFile, keys, isServing: isManaged },
     };
@@ -60,7 +61,7 @@ export async function runInvite(context: Context, args: Args): Promise<Outcome> 
     protectStdout();
     return { lines: [json], json: invitation };
   }
-  writeFile(resolve(out), `${json}\n`, SECRET);
+  saveInvitation(resolve(out), invitation);
   return { lines: [`The invitation is in ${out}.`], json: { file: resolve(out) } };
 }
 
