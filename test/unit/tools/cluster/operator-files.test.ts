@@ -57,7 +57,7 @@ function invitationText(caKey: string, name = 'q2'): string {
   return JSON.stringify({ kind: 'quorate-invitation-1', clusterId: '1', endpoints: [], machine: { name }, settings });
 }
 
-test("a file with both the CA and its key gives the key to neither the member nor a client", async () => {
+test('a file with both the CA and its key gives the key to neither the member nor a client', async () => {
   const folder = new Folder();
   const { cert, key } = await newCa('ca');
   const both = folder.write('ca.pem', cert + key);
@@ -79,11 +79,18 @@ test.for(Object.entries(ENCODINGS))('files in %s are read', async ([, encode]) =
   const folder = new Folder();
   const { cert, key } = await newCa('ca');
   const given = (option: string, text: string): string[] => [`--${option}`, folder.write(option, encode(text))];
-  await folder.run(...INIT, ...given('cacert', cert), ...given('ca-key', key), ...given('settings', 'max-txn-ops: 9\n'));
+  await folder.run(
+    ...INIT,
+    ...given('cacert', cert),
+    ...given('ca-key', key),
+    ...given('settings', 'max-txn-ops: 9\n'),
+  );
   expect(parse(folder.read('quorate.yaml'))).toMatchObject({ 'max-txn-ops': 9 });
   folder.write('quorate.yaml', encode(folder.read('quorate.yaml')));
   expect((await folder.run('init')).error).toContain('exists already');
-  expect(await readInvitation(folder.write('invitation', encode(invitationText(key))))).toMatchObject({ clusterId: '1' });
+  expect(await readInvitation(folder.write('invitation', encode(invitationText(key))))).toMatchObject({
+    clusterId: '1',
+  });
 });
 
 test('settings are read as the server reads them, and a misspelled key is named', async () => {
@@ -151,7 +158,13 @@ test('a voter reaches a joining machine that trusts only an intermediate CA', as
   const machine = chooseMachine([{ name: 'q2', address: '127.0.78.1', port: 9864 }], []);
   const context = { host: folderHost('', [], SILENT), report: SILENT, timeoutMs: 10_000, connect: () => expect.fail() };
   const options = { ...credentials, allowPartialTrustChain: true, headers: { 'x-server-from': '1' } };
-  const dialing = setInterval(() => request('https://127.0.78.1:9865', options).on('error', () => {}).end(), 200);
+  const dialing = setInterval(
+    () =>
+      request('https://127.0.78.1:9865', options)
+        .on('error', () => {})
+        .end(),
+    200,
+  );
   onTestFinished(() => clearInterval(dialing));
   const voter = { id: '1', name: 'q1', peerUrls: [], clientUrls: [], isLearner: false };
   await expect(checkInbound(context, machine, credentials, [voter])).resolves.toBeUndefined();
