@@ -42,6 +42,8 @@ export interface RestoreBackupOptions extends Omit<
   readonly target: Target;
   /** Do not bump the revision. For inspecting data only: clients of the old cluster would not notice the rollback. */
   readonly exact: boolean;
+  /** A revision that clients may have seen, which the bump must exceed even if the backup does not reach it. */
+  readonly revisionSeen?: number;
   readonly access: DirectoryAccess;
   /** Chooses the key for a generation, in place of `key`. Throws if there is none. */
   readonly keyFor?: (generation: Generation) => BackupKey | undefined;
@@ -150,7 +152,8 @@ async function restoreOnce(
   await options.beforeDownload?.(chain);
   const { file, hasHash, revision, timeMs, voters } = await assemble(options, { store, key, signal }, chain, work);
   options.checkVoters?.(voters);
-  const bumpRevision = exact ? 0 : Math.max(0, highestRevision(generations) - revision) + REVISIONS_AHEAD;
+  const highest = Math.max(revision, highestRevision(generations), options.revisionSeen ?? 0);
+  const bumpRevision = exact ? 0 : highest - revision + REVISIONS_AHEAD;
   const markers = options.markersFor?.(generations);
   await restore({ ...options, file, skipHashCheck: !hasHash, bumpRevision, markers, isLocked: true });
   const others = otherChoices(generations, target, chain).map((other) => stateOf(other, target));

@@ -36,6 +36,9 @@ export function joinRecordOf(
   const continues =
     earlier?.operation === 'join' && earlier.clusterId === view.clusterId && (hasData || !earlier.isDone);
   const record: JoinRecord = continues ? earlier : { operation: 'join', clusterId: view.clusterId };
+  // Only a run that asks for it removes a member.
+  if (replace === undefined && view.members.some(({ id }) => id === record.replaced?.id))
+    return { ...record, replaced: undefined };
   if (replace === undefined || record.replaced?.name === replace) return record;
   const [lost, ...namesakes] = view.members.filter(({ id, name }) => name === replace || id === replace);
   if (lost === undefined || namesakes.length > 0) {
@@ -62,10 +65,12 @@ export function planJoin(view: ClusterView, record: JoinRecord, joiner: Joiner):
   const hasRun = self !== undefined && (self.name !== '' || !self.isLearner);
   if (hasRun && !(joiner.hasData && self.name === joiner.name)) {
     const label = labelOf(self);
-    throw new Refusal(`${joiner.peerUrl} belongs to the member ${label}: if its data is lost, add --replace ${label}`);
+    // A recorded name still means the member that was replaced.
+    const target = record.replaced?.name === label ? self.id : label;
+    throw new Refusal(`${joiner.peerUrl} belongs to the member ${label}: if its data is lost, add --replace ${target}`);
   }
   if (self?.isLearner !== false) checkCluster({ ...view, members });
-  return { lost, self, ownsData: hasRun || (self !== undefined && record.hasAdded === true && !record.isDone) };
+  return { lost, self, ownsData: hasRun || (self !== undefined && self.id === record.startedId) };
 }
 
 function checkCluster(view: ClusterView): void {

@@ -61,7 +61,7 @@ class Join {
       const start = { name: 'Start the member', run: () => context.host.start() };
       await runSteps(context, `${machine.name} is a voter already.`, [start]);
     } else await this.#becomeVoter(plan);
-    this.#view = await this.#setup.awaitServing();
+    await this.#awaitServing();
     this.#update({ isDone: true });
     return this.#view;
   }
@@ -156,6 +156,7 @@ class Join {
   async #start(): Promise<void> {
     const { context } = this.#setup;
     const self = await retry(context, () => this.#self());
+    this.#update({ startedId: self.id });
     this.#setup.writeConfiguration(this.#view.members.filter((member) => member !== self));
     context.host.start();
   }
@@ -188,6 +189,15 @@ class Join {
       const { url } = leaderOf(this.#view).state;
       this.#update({ hasPromoted: true });
       await this.#api.promote(url, self.id);
+    });
+  }
+
+  /** The others' quorum proves nothing about this member, whose data may even be another cluster's. */
+  #awaitServing(): Promise<void> {
+    return retry(this.#setup.context, async () => {
+      this.#setup.checkRunning();
+      const { state, problem } = await this.#self();
+      if (state?.isServing !== true) throw new Error(`the member does not serve: ${problem}`);
     });
   }
 

@@ -16,6 +16,8 @@ export interface JoinRecord {
   readonly replaced?: { readonly name: string; readonly id: string } | undefined;
   /** The learner at this machine's peer URL is this command's own. */
   readonly hasAdded?: boolean;
+  /** The data directory belongs to the member with this ID. */
+  readonly startedId?: string;
   /** A promotion may commit at any later time, so the member is no longer removed after a failure. */
   readonly hasPromoted?: boolean;
   readonly isDone?: boolean;

@@ -77,7 +77,7 @@ export function planRecovery(setup: Setup, request: RecoveryRequest): Promise<Re
 }
 
 export async function recover(setup: Setup, request: RecoveryRequest): Promise<Recovered> {
-  const unfinished = unfinishedRecovery(setup);
+  const unfinished = await unfinishedRecovery(setup);
   if (unfinished !== undefined) {
     if (!hasData(setup.dataDir)) await requireGone(setup, unfinished.voters, request.gone);
     await runSteps(setup.context, `Completing the recovery from ${unfinished.source}.`, [
@@ -90,11 +90,17 @@ export async function recover(setup: Setup, request: RecoveryRequest): Promise<R
 }
 
 /** The record of a run that was interrupted after it had set the old data aside. */
-function unfinishedRecovery({ context, dataDir, stagedDir }: Setup): RecoverRecord | undefined {
+async function unfinishedRecovery({ context, machine, dataDir, stagedDir }: Setup): Promise<RecoverRecord | undefined> {
   const record = readRecord(context.host.layout);
   if (record?.operation !== 'recover' || record.isDone === true) return undefined;
-  const isAside = record.asideDir === undefined || existsSync(record.asideDir);
-  return isAside && (hasData(dataDir) || existsSync(stagedDir)) ? record : undefined;
+  if (record.asideDir !== undefined && !existsSync(record.asideDir)) return undefined;
+  if (!hasData(dataDir)) return existsSync(stagedDir) ? record : undefined;
+  // If others have joined since, that recovery has succeeded, and this is a new one.
+  const view = await context
+    .connect()
+    .observe([clientUrlOf(machine)])
+    .catch(() => undefined);
+  return view !== undefined && view.members.length > 1 ? undefined : record;
 }
 
 function startStep(setup: Setup, record: () => RecoverRecord): Step {
@@ -126,6 +132,9 @@ async function recoverAnew(
   const identity = { dataDir: stagedDir, name: machine.name, peerUrl: peerUrlOf(machine), token: randomUUID() };
   let record: RecoverRecord = { operation: 'recover', source: chosen.source, revision: 0, voters: [] };
   const restore = async (): Promise<void> => {
+    // A second run would otherwise take the new directory for that of an earlier, interrupted recovery.
+    const earlier = readRecord(context.host.layout);
+    if (earlier?.operation === 'recover') writeRecord(context.host.layout, { ...earlier, isDone: true });
     const { revision, voters } = await setup.stage(() => request.survivors.restore(chosen, identity));
     if (request.from === undefined && revision < (chosen.revision ?? 0))
       throw new Refusal(`${chosen.source} restores only revision ${revision}: choose a state with --from`);

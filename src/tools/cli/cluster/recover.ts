@@ -1,5 +1,5 @@
 /** Runs `recover`, and words its results. */
-import { resolve } from 'node:path';
+import { resolve, sep } from 'node:path';
 import { readInstalled } from '../../cluster/config-file.ts';
 import { hasData } from '../../cluster/files.ts';
 import { clientUrlOf } from '../../cluster/machine.ts';
@@ -8,7 +8,7 @@ import { BACKUP, lossOf, type Survey } from '../../cluster/recovery-plan.ts';
 import { installedSettings, mergeSettings } from '../../cluster/settings.ts';
 import type { Setup } from '../../cluster/setup.ts';
 import type { Context } from '../../cluster/steps.ts';
-import { text, type Args } from '../data/command-parts.ts';
+import { BadArguments, text, type Args } from '../data/command-parts.ts';
 import { columns } from './columns.ts';
 import { givenSettings, listOf, localEndpoints, locked, optional, readInvitation, type Outcome } from './context.ts';
 import { setupOf } from './membership.ts';
@@ -28,6 +28,7 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     const generation = optional(args, 'generation');
     const chosen = optional(args, 'from') ?? (generation === undefined ? undefined : BACKUP);
     const from = chosen === undefined || chosen === BACKUP ? chosen : resolve(chosen);
+    if (generation !== undefined && from !== BACKUP) throw new BadArguments('--generation needs --from backup');
     const dirs = new Set([
       ...(hasData(setup.dataDir) ? [setup.dataDir] : []),
       ...[args['path'] ?? []]
@@ -36,6 +37,8 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
         .map((path) => resolve(path)),
       ...(from === undefined || from === BACKUP ? [] : [from]),
     ]);
+    const staged = [...dirs].find((dir) => `${dir}${sep}`.startsWith(`${resolve(setup.stagedDir)}${sep}`));
+    if (staged !== undefined) throw new Error(`the new data is built in place of ${staged}: move it elsewhere first`);
     let states: object[] = [];
     const request: RecoveryRequest = {
       survivors: new StoredSurvivors([...dirs], setup.settings, generation, report),

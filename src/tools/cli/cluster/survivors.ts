@@ -5,8 +5,10 @@ import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { Member } from '#core/membership/member.ts';
 import { parseBackupKey } from '#adapters/backup/key.ts';
-import { shadowingText } from '#adapters/backup/shadowing.ts';
+import { shadowingText, stateText, type Shadowing } from '#adapters/backup/shadowing.ts';
+import { findTarget, highestRevision } from '#adapters/backup/target.ts';
 import { directoryAccess as access } from '#member/offline/offline-member.ts';
+import { listWithin } from '#member/restore/list-within.ts';
 import { readRaftState, restoreBackup, REVISIONS_AHEAD } from '#member/restore/restore-backup.ts';
 import { restore, type RestoreOptions } from '#member/restore/restore.ts';
 import type { NewIdentity, Restored, Survivors } from '../../cluster/recover.ts';
@@ -19,13 +21,16 @@ import { compareBackup } from '../data/inspect-backup.ts';
 import { inspect, type InspectedDirectory } from '../data/inspect.ts';
 import { withTemporaryDirectory } from '../temporary-files.ts';
 
+const LIST_TIMEOUT_MS = 60_000;
+
 export class StoredSurvivors implements Survivors {
   readonly #dirs: readonly string[];
   readonly #settings: ClusterSettings;
   readonly #generation: string | undefined;
   readonly #report: Reporter;
-  /** The highest revision that any survivor has. */
+  /** The highest revision that any directory or generation has. */
   #revisionMax = 0;
+  #shadowing: Shadowing | undefined;
 
   constructor(dirs: readonly string[], settings: ClusterSettings, generation: string | undefined, report: Reporter) {
     this.#dirs = dirs;
@@ -40,7 +45,7 @@ export class StoredSurvivors implements Survivors {
     const survey = await this.#withBackup(directories, newest[0]);
     if (survey.candidates.length === 0)
       throw new Error('nothing has survived here: give a data directory, --invitation or --backup-to');
-    this.#revisionMax = Math.max(...survey.candidates.map(({ revision = 0 }) => revision));
+    this.#revisionMax = Math.max(this.#revisionMax, ...survey.candidates.map(({ revision = 0 }) => revision));
     return survey;
   }
 
@@ -69,17 +74,25 @@ export class StoredSurvivors implements Survivors {
     if (url === undefined) return { candidates, newest };
     const found = directories.find(({ dir }) => dir === newest)?.found;
     const survivor = typeof found === 'object' ? { dataDir: newest ?? '', walDir: '', ...found } : undefined;
-    const backup = await compareBackup(url, survivor).catch(messageOf);
-    if (typeof backup === 'string')
+    const read = await Promise.all([compareBackup(url, survivor), listWithin(url, LIST_TIMEOUT_MS)]).catch(messageOf);
+    if (typeof read === 'string')
       return {
-        candidates: [...candidates, { source: BACKUP, revision: undefined, detail: backup }],
+        candidates: [...candidates, { source: BACKUP, revision: undefined, detail: read }],
         newest: undefined,
       };
-    const { chain, shadowing } = backup;
+    const [backup, generations] = read;
+    const { shadowing } = backup;
+    this.#shadowing = shadowing;
+    this.#revisionMax = highestRevision(generations);
     if (shadowing !== undefined) this.#report.warn(shadowingText(shadowing));
+    const chain =
+      this.#generation === undefined ? backup.chain : findTarget(generations, { generation: this.#generation });
     const generation = chain.generation.text;
+    const compared = backup.chain.generation.text;
+    if (generation !== compared)
+      this.#report.warn(`generation ${compared} may be newer: ${stateText(backup.chain.end)}`);
     const detail = `${new Date(chain.end.timeMs).toISOString()}, generation ${generation}`;
-    const newer = directories.length === 0 ? 'backup' : backup.newer;
+    const newer = generation !== compared ? 'unknown' : directories.length === 0 ? 'backup' : backup.newer;
     return {
       candidates: [...candidates, { source: BACKUP, revision: chain.end.revision, detail, generation }],
       newest: newer === 'directory' ? newest : newer === 'backup' && shadowing === undefined ? BACKUP : undefined,
@@ -104,6 +117,9 @@ export class StoredSurvivors implements Survivors {
   }
 
   #fromBackup(candidate: Candidate, member: NewMember): Promise<Restored> {
+    const shadowing = this.#generation === undefined ? this.#shadowing : undefined;
+    if (shadowing !== undefined && shadowing.newest.generation.text === candidate.generation)
+      throw new Error(`${shadowingText(shadowing)}: choose one with --generation`);
     const { backupKey } = this.#settings;
     const key =
       backupKey === undefined ? undefined : parseBackupKey('the backup key', Buffer.from(backupKey, 'base64'));
@@ -115,7 +131,8 @@ export class StoredSurvivors implements Survivors {
         key,
         access,
         exact: false,
-        target: { generation: this.#generation ?? candidate.generation ?? '' },
+        target: { generation: candidate.generation ?? '' },
+        revisionSeen: this.#revisionMax,
         checkVoters: (found) => void (voters = found.map(listedOf)),
       });
       for (const warning of warnings) this.#report.warn(warning);

@@ -101,7 +101,7 @@ describe('joining', () => {
     const view = cluster(...HEALTHY.members, down('q4', { name: '', isLearner: true }));
     const q4 = joiner('q4', { hasData: true });
     expect(planJoin(view, fresh, q4)).toMatchObject({ self: { id: '4' }, ownsData: false });
-    expect(planJoin(view, { ...fresh, hasAdded: true }, q4).ownsData).toBe(true);
+    expect(planJoin(view, { ...fresh, startedId: '4' }, q4).ownsData).toBe(true);
   });
 
   test.for<[string, ClusterView, Joiner]>([
