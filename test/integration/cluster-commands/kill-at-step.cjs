@@ -5,7 +5,7 @@ const write = process.stderr.write.bind(process.stderr);
 process.stderr.write = (line, ...rest) => {
   const point = /^(?:\[\d+\/\d+\] .*| +(?:Start the member|The old data))/.exec(line)?.[0].replace(/^\[.*?\]/, '');
   if (point === undefined || passed.includes(point)) return write(line, ...rest);
-  require('node:fs').writeSync(2, `${line}passed:${point}\n`);
+  require('node:fs').writeSync(2, `${String(line)}passed:${point}\n`);
   if (--remaining === 0) process.kill(process.pid, 'SIGKILL');
   return true;
 };
