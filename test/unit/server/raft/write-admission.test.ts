@@ -183,7 +183,7 @@ describe('WriteAdmission', () => {
     },
   );
 
-  it("serves a client that joins 400 ms into a flood of 10,000 writers within 50 ms", () => {
+  it('serves a client that joins 400 ms into a flood of 10,000 writers within 50 ms', () => {
     const [member, flood] = [new Member(), closedLoop('pods', 10_000, 100, { applyMs: 0.04 })];
     const leases = clientOf('leases', 0.1, 500, { applyMs: 0.04 });
     member.run(400, flood);
