@@ -1,6 +1,7 @@
 /** Lets the transfer of a database image overlap with its verification. */
 import { EMPTY } from '#core/base/bytes.ts';
 import type { Clock } from '#core/ports/clock.ts';
+import { endsWithin } from '../sleep.ts';
 import type { DatabaseImage } from '../state/snapshot-source.ts';
 
 /** The interval between two bytes while the verification is awaited. A receiver gives up after 30 s of silence. */
@@ -19,19 +20,9 @@ export async function* verifiedChunks(image: DatabaseImage, clock: Clock): Async
     if (last.length > 0) yield last;
     last = chunk;
   }
-  for (; last.length > 1 && !(await resolvesWithin(ended, TRICKLE_MS, clock)); last = last.subarray(1)) {
+  for (; last.length > 1 && !(await endsWithin(clock, TRICKLE_MS, ended)); last = last.subarray(1)) {
     yield last.slice(0, 1);
   }
   if (!(await image.isVerified)) throw new Error('the database has not passed its verification');
   yield last;
-}
-
-function resolvesWithin(promise: Promise<void>, ms: number, clock: Clock): Promise<boolean> {
-  return new Promise((resolve) => {
-    const cancel = clock.after(ms, () => resolve(false));
-    void promise.then(() => {
-      cancel();
-      resolve(true);
-    });
-  });
 }
