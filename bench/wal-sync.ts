@@ -1,5 +1,5 @@
 /**
- * The measurements behind docs/adr/0001-wal-sync.md: the cost of a durable append, by write method and preallocation,
+ * The measurements behind docs/internals/adr/0001-wal-sync.md: the cost of a durable append, by write method and preallocation,
  * and the resulting WAL performance. The variants alternate, and the best round of each counts, because other load on
  * the machine can only make a round worse.
  *

@@ -1,6 +1,6 @@
 /**
  * Bundles the server into dist, or beside --outfile=<path>. All output files share that file's prefix. LMDB must be
- * resolvable from their directory. docs/adr/0006-start.md explains the layout:
+ * resolvable from their directory. docs/internals/adr/0006-start.md explains the layout:
  *
  * - quorate.bin: the command, a shell script; with another extension or none, yarn would run it with Node
  * - quorate.mjs: Node's entry point (src/entry/launch.ts), which loads the program

@@ -14,7 +14,7 @@ import nodeOptions from './node-options.json' with { type: 'json' };
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 export const node = join(root, 'node_modules', '.bin', 'node');
 export const bundle = join(root, 'dist', 'quorate.mjs');
-/** The server's command line and environment; see docs/adr/0004-garbage.md. */
+/** The server's command line and environment; see docs/internals/adr/0004-garbage.md. */
 export const serverCommand = [node, ...nodeOptions, bundle];
 export const serverEnvironment = { ...nodeEnvironment, ...process.env };
 

@@ -26,5 +26,5 @@ export const IN_OPERATION = `- **Data**: keys are stored in LMDB instead of bbol
   memory ([security.md](security.md#who-may-attack-and-with-what-result)).
 - **Logs** have etcd's format, and include the messages that etcd's tools and tests wait for. Other messages are worded differently, and \`caller\` names a component, such as \`raft\`, instead of a file.
 
-[raft.md](raft.md) explains the differences in Raft and why they are safe.
+[raft.md](internals/raft.md) explains the differences in Raft and why they are safe.
 `;

@@ -39,7 +39,7 @@ const REMARKS: Readonly<Record<string, Remark>> = {
   },
   'etcdserverpb.Maintenance/Snapshot': {
     status: 'works',
-    note: "Returns a bbolt file in etcd's format, normally generated while it is sent ([formats.md](formats.md#database-snapshots)).",
+    note: "Returns a bbolt file in etcd's format, normally generated while it is sent ([formats.md](internals/formats.md#database-snapshots)).",
   },
   'etcdserverpb.Maintenance/Status': {
     status: 'works',

@@ -28,5 +28,5 @@ export const OVER_HTTP = `- With authentication on, etcd rejects gateway request
 export const DISCOVERY = `- With \`--discovery-srv\` and no \`--peer-trusted-ca-file\`, peer certificates must be valid for the discovery domain at every start. etcd
   requires this only at the first start.
 - A member that lost its data does not bootstrap its cluster again through \`--discovery-token\`, although etcd allows it. The same check applies
-  to \`--initial-cluster\`, if that lists other members ([raft.md](raft.md#members-without-data)).
+  to \`--initial-cluster\`, if that lists other members ([raft.md](internals/raft.md#members-without-data)).
 `;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests on real Kind and kubeadm clusters (docs/testing.md):
+# Runs the tests on real Kind and kubeadm clusters (docs/internals/testing.md):
 #
 #   npm run kind:test [-- <scenario>... <vitest option>...]    a scenario is test/kind/<scenario>.test.ts
 #   npm run kind:test -- --exec <command>...                   runs a command beside the tests' Docker engine instead

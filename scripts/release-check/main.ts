@@ -1,4 +1,4 @@
-/** `npm run release:check [-- PART...]`: runs the tests that CI omits (docs/testing.md). */
+/** `npm run release:check [-- PART...]`: runs the tests that CI omits (docs/internals/testing.md). */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -24,7 +24,7 @@ if (problem !== undefined) {
   // Cache only after a server has started. Other commands compile too little code to be worth caching.
   if (await program.command()) {
     keepCodeIfNew();
-    // Shortens garbage collections (docs/adr/0004-garbage.md). On the command line, the flag would make V8 reject the
+    // Shortens garbage collections (docs/internals/adr/0004-garbage.md). On the command line, the flag would make V8 reject the
     // code cache of Node's built-in modules, which would add 55 ms of CPU time to each start.
     setFlagsFromString('--page-promotion-threshold=50');
     // Only V8 13 needs this flag, and later versions complain about it.

@@ -1,6 +1,6 @@
 /**
  * Runs the bundled program with V8's code cache from an earlier start, which saves two thirds of the CPU time of
- * loading it (docs/adr/0006-start.md).
+ * loading it (docs/internals/adr/0006-start.md).
  */
 import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';

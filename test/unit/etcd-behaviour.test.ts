@@ -7,8 +7,8 @@ const ROOT = join(import.meta.dirname, '..', '..');
 /** "etcd-behaviour §2.3", also with the line broken in between. */
 const CITED = /etcd-behaviour[\s*]+§(\d+(?:\.\d+)*)/g;
 
-test('every section of docs/etcd-behaviour.md that a comment cites exists', () => {
-  const page = readFileSync(join(ROOT, 'docs', 'etcd-behaviour.md'), 'utf8');
+test('every section of docs/internals/etcd-behaviour.md that a comment cites exists', () => {
+  const page = readFileSync(join(ROOT, 'docs', 'internals', 'etcd-behaviour.md'), 'utf8');
   const sections = new Set(Array.from(page.matchAll(/^#+ (\d+(?:\.\d+)*)\.? /gm), ([, number]) => number));
   const missing: string[] = [];
   let count = 0;

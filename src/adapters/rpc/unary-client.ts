@@ -1,6 +1,6 @@
 /**
  * A client for small, infrequent unary calls to other servers. It keeps one connection per server until it is idle.
- * A running member uses it instead of grpc-js, which blocks the event loop while it loads (docs/adr/0008-own-code.md).
+ * A running member uses it instead of grpc-js, which blocks the event loop while it loads (docs/internals/adr/0008-own-code.md).
  */
 import { asError } from '#core/base/thrown.ts';
 import http2, { type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';

@@ -162,7 +162,7 @@ export class RaftLog {
    *
    * A follower can hold the entry at a restored snapshot's index without holding the restored data, so it gets a
    * snapshot. Until a later entry is applied there is no snapshot that it would accept. During that time PeerAdmission
-   * must verify each peer's data (docs/raft.md, "Restored clusters").
+   * must verify each peer's data (docs/internals/raft.md, "Restored clusters").
    */
   termToFollow(index: number): number | undefined {
     return this.#isRestored && index === this.#snapshot.index && this.#applied > index ? undefined : this.termAt(index);

@@ -47,7 +47,7 @@ import {
  * One member of a Raft group, as a pure state machine without a clock, disk or network. The inputs are tick() for time,
  * step() for messages, and requests such as propose(). The only output is ready(); see Ready for the caller's
  * obligations. It follows the Raft dissertation and uses etcd's messages (etcd-behaviour §9.3), so etcd members can be
- * peers. docs/raft.md lists the departures from the textbook.
+ * peers. docs/internals/raft.md lists the departures from the textbook.
  *
  * A sole voter becomes leader as soon as it calls campaign(), and commits each proposal once it is durable locally.
  */

@@ -1,5 +1,5 @@
 /**
- * Voting rules for a member that lost its log and returns under its old ID (docs/raft.md, "Members without data").
+ * Voting rules for a member that lost its log and returns under its old ID (docs/internals/raft.md, "Members without data").
  *
  * The member has forgotten its vote and the entries it acknowledged, but its peers may still count on both. Its vote
  * could elect a leader that lacks a committed entry. So until it has caught up:

@@ -1,6 +1,6 @@
 /**
  * Decides which peers' messages reach Raft while this member holds only its initial state. Raft compares logs, and all
- * initial members have the same log whatever their data is. Two cases need a check (docs/raft.md):
+ * initial members have the same log whatever their data is. Two cases need a check (docs/internals/raft.md):
  *
  * - A restored member has data that a member started empty with the same flags lacks. They could elect each other and
  *   diverge. The restored member therefore admits only peers with the same HashKV, until it applies its first new

@@ -2,7 +2,7 @@
  * Waits until this member's WAL is durable through a committed index.
  *
  * A member may apply entries that only its peers have synced. Whatever stores the applied state, or reads applied
- * entries from the WAL, must pass this barrier first (docs/raft.md, "Applying before the local sync").
+ * entries from the WAL, must pass this barrier first (docs/internals/raft.md, "Applying before the local sync").
  */
 import { assert } from '#core/base/assert.ts';
 import { Code, EtcdError } from '#core/base/etcd-error.ts';

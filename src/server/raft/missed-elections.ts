@@ -1,6 +1,6 @@
 /**
  * Detects that this member was cut off during a leader change: entries of a term commit although the member neither
- * campaigned in that term nor was asked for its vote (docs/raft.md, "Retried proposals").
+ * campaigned in that term nor was asked for its vote (docs/internals/raft.md, "Retried proposals").
  */
 import { MessageType, type Message } from '#core/gen/raftpb.ts';
 import { NONE, type Ready } from '#core/raft/types.ts';

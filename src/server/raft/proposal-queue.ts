@@ -1,7 +1,7 @@
 /**
  * Passes proposals to Raft once a leader can take them, and again if a leader change has lost them.
  *
- * Invariants (docs/raft.md, "Retried proposals"):
+ * Invariants (docs/internals/raft.md, "Retried proposals"):
  * - Of all attempts at one proposal, only the last can commit. Raft binds an attempt to its term. Once an entry of a
  *   later term is applied without it, the attempt is lost for good.
  * - No attempt begins once the member knows that the client has given up. It could overwrite that client's next write.

@@ -1,5 +1,5 @@
 /**
- * kube-apiservers without Kubernetes: see docs/compliance.md.
+ * kube-apiservers without Kubernetes: see docs/internals/compliance.md.
  *
  *   npm run apiserver-model -- [--minutes 30] [--target quorate|etcd|both] [--members 1|3] [--api-servers 2] [--workers 24]
  *     [--rate writes/s] [--round-seconds 20] [--crash-every 3] [--compact-every 20] [--seed 1]

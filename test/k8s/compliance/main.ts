@@ -1,5 +1,5 @@
 /**
- * The compliance list against a live cluster: see docs/compliance.md.
+ * The compliance list against a live cluster: see docs/internals/compliance.md.
  *
  *   KUBECONFIG=... npm run compliance -- [--image busybox:1.36] [--image2 busybox:1.37] [--compaction-wait 660] [--event-ttl 3600]
  *   KUBEBUILDER_ASSETS=... npm run compliance -- [--target quorate|etcd|both] [--members 1] [--kill-every 0] [--json file]

@@ -1,6 +1,6 @@
 /**
  * With an unexpected option, V8 silently ignores the code caches. A start then takes 33% to 100% more CPU time
- * (docs/adr/0006-start.md).
+ * (docs/internals/adr/0006-start.md).
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';

@@ -25,7 +25,7 @@ const PAGE_BYTES_MIN = 512;
 
 /**
  * Slab size for pages whose rows the caller may retain. From 128 kB, malloc uses a new mmap for each allocation
- * (docs/adr/0004-garbage.md), which took eight times as long as the read.
+ * (docs/internals/adr/0004-garbage.md), which took eight times as long as the read.
  */
 const KEPT_BYTES = 120 * 1024;
 /** Read-ahead size, used when a page closely follows the previous read. Pages are mostly stored in tree order. */

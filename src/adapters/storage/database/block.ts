@@ -1,6 +1,6 @@
 /**
  * A block holds all rows of one table whose keys are in [lower, upper). The blocks of a table cover the key space
- * without gaps, so one verified block also proves that a key is absent. docs/formats.md has the layout.
+ * without gaps, so one verified block also proves that a key is absent. docs/internals/formats.md has the layout.
  *
  * The head has one checksum, which covers the bounds, all keys and the short values. Each long value follows the head
  * with a checksum of its own, so a read verifies only the value that it uses.

@@ -38,7 +38,7 @@ export function openLmdbBackend(options: LmdbBackendOptions): LmdbBackend {
   return new LmdbBackend({ path, mapSizeBytes: options.mapSizeBytes ?? mapSizeBytes(), noSync }, availableMemoryBytes);
 }
 
-/** Version of the table and row formats (docs/formats.md). */
+/** Version of the table and row formats (docs/internals/formats.md). */
 const TABLES_VERSION = 2;
 
 type State = 'ready' | 'committing' | 'defragmenting' | 'failed' | 'closed';

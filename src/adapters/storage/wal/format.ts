@@ -1,5 +1,5 @@
 /**
- * The WAL's file format, as etcd writes it; docs/formats.md describes it.
+ * The WAL's file format, as etcd writes it; docs/internals/formats.md describes it.
  */
 
 /** Values of walpb.Record.type. */

@@ -2,7 +2,7 @@
  * The names and encodings of the markers in `member/`. Only DataDirectory reads and writes them.
  *
  * Earlier releases read the same files after a rollback, so no name or encoding may change. A new fact gets a new
- * marker, which they ignore. The table in docs/formats.md, "Marker files", gives the order of each write and the
+ * marker, which they ignore. The table in docs/internals/formats.md, "Marker files", gives the order of each write and the
  * meaning of malformed content.
  */
 import type { Superseded } from '#adapters/backup/lineage.ts';
@@ -19,7 +19,7 @@ export type Compared = 'whole' | 'lacking';
 export const ALL = 'all';
 
 export interface MarkerValues {
-  /** The member has or may have lost its log, and has not caught up (docs/raft.md, "Members without data"). */
+  /** The member has or may have lost its log, and has not caught up (docs/internals/raft.md, "Members without data"). */
   readonly rejoining: RejoiningMark;
   /** The result of compared-data.ts. */
   readonly compared: Compared;
