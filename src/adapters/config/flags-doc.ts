@@ -25,7 +25,7 @@ quorate takes etcd's flags under etcd's names, with etcd's defaults and rules. T
   if they say the same. Unknown \`ETCD_\` variables are warned about.
 - \`--config-file\` (or \`${variableOf('config-file')}\`) names a YAML or JSON file; all other flags and variables are then ignored.
   Its keys are the flags' names, or those in the column *file* (a dot: inside that object). There, durations are whole
-  nanoseconds, lists are lists, and unknown keys are warned about and do nothing. An empty file gets a warning too.
+  nanoseconds (quorate's own also take \`30d\` or \`5s\`), lists are lists, and unknown keys are warned about and do nothing. An empty file gets a warning too.
 - Durations on the command line are written as in Go: \`300ms\`, \`1h30m\`, \`2.5s\`; days (\`7d\`) are accepted too. Whole numbers may be written with 0x, 0o, 0b
   and underscores.
 

@@ -12,7 +12,7 @@ export type Support = 'supported' | 'noEffect' | 'unsupported' | 'removed';
  * string   any text, or one of `choices`
  * bool     Go's spellings of true and false; bare on the command line
  * int      a signed integer; uint and uint32 are bounded as their names say
- * duration Go's syntax (1h2m3.5s) on the command line and in the environment, integer nanoseconds in a file
+ * duration Go's syntax (1h2m3.5s) or days (7d). In a file, integer nanoseconds; quorate's own options take both there
  * urls     comma-separated URLs of the form scheme://host:port, or of unix sockets
  * origins  likewise, or *
  * list     comma-separated text; a list in a file

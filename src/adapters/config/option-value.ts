@@ -2,7 +2,7 @@
 import { unreachable } from '#core/base/assert.ts';
 import { nanosecondsToMs, parseGoBool, parseGoDurationMs, parseGoInteger } from './go-values.ts';
 import type { OptionSpec } from './option-spec.ts';
-import type { AnyOptionValue } from './options.ts';
+import { type AnyOptionValue, isOwnOption } from './options.ts';
 import { listenAddresses, parseUrlList, UrlProblem } from './url-address.ts';
 
 /** An invalid value. The caller prefixes the message with the option and the value. */
@@ -47,7 +47,7 @@ export function valueFromFile(spec: OptionSpec, value: unknown): AnyOptionValue 
     case 'uint32':
       return inRange(spec.type, integer(value, 'an integer'));
     case 'duration':
-      return nanosecondsToMs(bounded('int', integer(value, 'a whole number of nanoseconds')));
+      return fileDuration(spec, value);
     case 'list':
       if (spec.fileText === true) return valueFromText(spec, fileText(value));
       return fileList(value);
@@ -58,6 +58,15 @@ export function valueFromFile(spec: OptionSpec, value: unknown): AnyOptionValue 
 
 export function isListenOption({ name, type }: OptionSpec): boolean {
   return type === 'urls' && name.startsWith('listen-');
+}
+
+/** A number counts nanoseconds. etcd's keys accept nothing else, so that a file that works here also works in etcd. */
+function fileDuration({ name }: OptionSpec, value: unknown): number {
+  if (!isOwnOption(name) || typeof value === 'bigint' || typeof value === 'number') {
+    return nanosecondsToMs(bounded('int', integer(value, 'a whole number of nanoseconds')));
+  }
+  const ms = typeof value === 'string' ? parseGoDurationMs(value) : undefined;
+  return found(ms, 'it must be a duration with a unit, such as 5s, 1h30m or 30d');
 }
 
 /** As in etcd, a null item is empty text. Dropping it could turn a list of allowed names into no restriction. */

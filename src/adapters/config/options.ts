@@ -96,6 +96,13 @@ export function isLeftOver(name: string): boolean {
   return findOption(name)?.spec.support === 'removed' && name !== 'discovery';
 }
 
+const OWN_NAMES: ReadonlySet<string> = new Set([...OWN_OPTIONS, ...BACKUP_OPTIONS].map(({ name }) => name));
+
+/** Whether etcd has no flag of this name. */
+export function isOwnOption(name: string): boolean {
+  return OWN_NAMES.has(name);
+}
+
 export function specOf(name: OptionName): OptionSpec {
   return must(BY_NAME.get(name), `option ${name}`).spec;
 }

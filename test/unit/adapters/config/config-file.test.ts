@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { OPTION_GROUPS } from '#adapters/config/options.ts';
 import { config, failure, FILE, fileFailure, fromFile, warnings } from './run.ts';
 
 describe('a configuration file', () => {
@@ -176,5 +177,40 @@ describe('configuration file values', () => {
       (_, i) => `a${i + 1}: &a${i + 1} [${Array(10).fill(`*a${i}`).join(',')}]`,
     );
     expect(fileFailure(`a0: &a0 [x]\n${levels.join('\n')}`)).toContain('--config-file');
+  });
+});
+
+describe('a duration in a configuration file', () => {
+  const OWN = ['scrub-interval', 'backup-interval', 'backup-snapshot-interval', 'backup-keep'];
+  const BACKUP_TO = 'file:///mnt/backup';
+  const withBackup = (line: string): string => `backup-to: ${BACKUP_TO}\n${line}`;
+
+  test.each(['30d', '"30d"', '720h', '29.5d12h', '2592000000000000'])('%s is 30 days', (value) =>
+    expect(fromFile(withBackup(`backup-keep: ${value}`)).backup?.keepMs).toBe(30 * 86_400_000),
+  );
+
+  test.each(OWN)('%s takes text, with the meaning of its flag', (name) => {
+    const written = fromFile(withBackup(`${name}: 30m`));
+    expect(written).toEqual(config(`--backup-to=${BACKUP_TO} --${name}=30m`));
+    expect(written).not.toEqual(fromFile(withBackup('')));
+  });
+
+  test.each(['30 days', '1w', 'd', '30', '', '300000d'])('the text %j is rejected with its key', (value) =>
+    expect(fileFailure(withBackup(`backup-keep: "${value}"`))).toContain(
+      `invalid value "${value}" for backup-keep in --config-file quorate.yaml: it must be a duration with a unit`,
+    ),
+  );
+
+  test.each(['true', '[5s]', '1.5', '-5s'])('%s is rejected', (value) =>
+    expect(fileFailure(withBackup(`backup-interval: ${value}`))).toContain('backup-interval'),
+  );
+
+  test("etcd's keys take only nanoseconds, as in etcd", () => {
+    const names = OPTION_GROUPS.flatMap(({ options }) => options)
+      .filter(({ type, fileKey }) => type === 'duration' && fileKey === undefined)
+      .map(({ name }) => name)
+      .filter((name) => !OWN.includes(name) && !name.startsWith('experimental-'));
+    expect(names).toContain('watch-progress-notify-interval');
+    for (const name of names) expect(fileFailure(`${name}: 5s`)).toContain('a whole number of nanoseconds');
   });
 });
