@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# `npm run systemd:test`: runs test/systemd in its own network and mount namespaces. Needs root, systemd-nspawn and mmdebstrap.
+# `npm run systemd:test [-- FILE... VITEST-OPTION...]`: runs test/systemd, or the given files, in its own network and mount
+# namespaces. Needs root, systemd-nspawn and mmdebstrap.
 # QUORATE_ARCHIVE names a release archive; by default, one is built.
+# QUORATE_SYSTEMD_ROOT names the containers' root file system, which is built if it is missing and never changed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -9,15 +11,16 @@ for tool in systemd-nspawn mmdebstrap nsenter ip; do
 done
 [ "$(id -u)" = 0 ] || { echo 'systemd:test needs root' >&2; exit 3; }
 
-export QUORATE_SYSTEMD_ROOT="$PWD/.cache/systemd-root"
+QUORATE_SYSTEMD_ROOT="$(realpath -m "${QUORATE_SYSTEMD_ROOT:-.cache/systemd-root}")"
 if [ ! -d "$QUORATE_SYSTEMD_ROOT" ]; then
   rm -rf "$QUORATE_SYSTEMD_ROOT.partial"
-  mkdir -p .cache
-  mmdebstrap --quiet --variant=essential --include=systemd,dbus,passwd,libstdc++6 bookworm "$QUORATE_SYSTEMD_ROOT.partial"
+  mkdir -p "$(dirname "$QUORATE_SYSTEMD_ROOT")"
+  mmdebstrap --quiet --variant=essential --include=systemd,dbus,passwd,libstdc++6,curl,openssl bookworm "$QUORATE_SYSTEMD_ROOT.partial"
   mv "$QUORATE_SYSTEMD_ROOT.partial" "$QUORATE_SYSTEMD_ROOT"
 fi
 QUORATE_ARCHIVE="${QUORATE_ARCHIVE:-$(npm run -s release -- "$(node -p process.arch)")}"
-export QUORATE_ARCHIVE
+export QUORATE_ARCHIVE QUORATE_SYSTEMD_ROOT
+[[ "${1:--}" != -* ]] || set -- test/systemd "$@"
 
 exec unshare --net --mount bash -ec '
   mount -t tmpfs tmpfs /run
@@ -25,4 +28,4 @@ exec unshare --net --mount bash -ec '
   ip link add lan type bridge
   ip address add 10.0.0.1/24 dev lan
   ip link set lan up
-  exec npm run -s unit -- test/systemd "$@"' run.sh "$@"
+  exec npm run -s unit -- --no-file-parallelism "$@"' run.sh "$@"
