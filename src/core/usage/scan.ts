@@ -50,7 +50,8 @@ export class Scan {
         if (!startsWithBytes(key, this.prefix)) break;
         cursor.visitValue(value);
         const isNewest = this.#last === undefined || !equalBytes(key, this.#last.key);
-        visit(key, row, value, isNewest && !value.isTombstone);
+        // A restore marks its raised revision with a version of the empty key, which is not live.
+        visit(key, row, value, isNewest && !value.isTombstone && key.length > 0);
         this.#last = { key, row };
       }
       this.#isDone = true;

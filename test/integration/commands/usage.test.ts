@@ -155,6 +155,19 @@ describe('quorate usage', () => {
     await expect.poll(async () => sizesOf(await usage(at, '--sort=prefix')), SOON).toEqual(expected);
   });
 
+  test("does not count the marker of a restore's raised revision as a key", async () => {
+    const { client, at } = await started([]);
+    await client.put({ key: '/app/a', value: 'v' });
+    const dir = mkdtempSync(join(tmpdir(), 'usage-'));
+    onTestFinished(() => rmSync(dir, { recursive: true }));
+    const [file, restored] = [join(dir, 'db'), join(dir, 'restored')];
+    await quorateOutput('snapshot', 'save', at, file);
+    await quorateOutput('snapshot', 'restore', file, `--data-dir=${restored}`, '--bump-revision=9', '--mark-compacted');
+    const { total, largestKeys } = await usage(restored);
+    expect(total).toMatchObject({ keys: 1, liveBytes: 7, historyBytes: 0 });
+    expect(largestKeys.map(({ key }) => key)).toEqual(['/app/a']);
+  });
+
   test('drills down to any depth and detects other Kubernetes prefixes, live and in a stopped directory', async () => {
     const { server, client, at } = await started([]);
     const roots = ['/clusters/eu/a/', '/clusters/eu/b/', '/registry/', '/registry/nested/'];
