@@ -1,6 +1,7 @@
 /**
  * The pictures of the dashboard, taken in a headless browser: three members under load (docs/ui.md), and one member that a
- * custom resource floods (docs/emergencies.md). `--only=cluster` or `--only=flood` takes one set.
+ * custom resource floods (docs/emergencies.md). `--only=cluster` or `--only=flood` takes one set. The flood also prints the report
+ * of `quorate usage` that stands above its picture.
  * `node_modules/.bin/node scripts/ui-screenshot.ts [--seconds=150] [--out=docs] [--all]`; with --all in the dark and on a phone too.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -14,6 +15,7 @@ import { launchBrowser } from '../test/support/browser.ts';
 import { storedObject } from '../test/support/kubernetes-values.ts';
 import { withBundle } from '../test/support/quorate-process.ts';
 import type { RawClient } from '../test/support/raw-client.ts';
+import { quorateOutput } from '../test/support/run-subcommand.ts';
 import { TestCluster } from '../test/support/test-cluster.ts';
 
 const { values } = parseArgs({
@@ -91,6 +93,7 @@ async function shootFlood(): Promise<void> {
     await page.getByRole('button', { name: 'Prefixes in /registry/example.com/reports/' }).click();
     await page.mouse.move(0, 0);
     await shoot(page, 'ui-usage.png', 'light');
+    console.log(await quorateOutput('usage', `--endpoints=${server.endpoint}`, '--prefixes=2', '--children=1', '--keys=0'));
     return load;
   });
 }

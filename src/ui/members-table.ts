@@ -2,9 +2,9 @@
 import type { ClusterView, MemberView, StatusView } from './cluster-view.ts';
 import { el, setText, setTitle } from './dom.ts';
 import { bytes, count, NONE, percent, seconds } from './format.ts';
-import { lag } from './readings.ts';
+import { lag, roundTrip } from './readings.ts';
 
-const COLUMNS = ['Member', 'Role', 'Term', 'Applied index', 'Lag', 'Round trip', 'Database', 'Version'] as const;
+const COLUMNS = ['Member', 'Role', 'Term', 'Applied index', 'Lag', 'Round trip', 'Database', 'etcd API'] as const;
 type Column = (typeof COLUMNS)[number];
 const NUMERIC: ReadonlySet<Column> = new Set(['Term', 'Applied index', 'Lag', 'Round trip', 'Database']);
 
@@ -89,7 +89,7 @@ function fill(row: MemberRow, cluster: ClusterView, member: MemberView): void {
   set('Lag', count(behind));
   set('Round trip', isSelf ? 'this member' : seconds(roundTrip(member)));
   row.cells.get('Round trip')?.classList.toggle('muted', isSelf);
-  set('Version', status?.version ?? NONE);
+  set('etcd API', status?.version ?? NONE);
   fillDatabase(row, member);
 }
 
@@ -115,7 +115,9 @@ function setRole(cell: HTMLElement | undefined, role: string): void {
   cell.replaceChildren(el(`span.badge.${role.replace(' ', '-')}`, {}, role));
 }
 
-function roleOf(cluster: ClusterView, { id, isLearner }: MemberView): string {
+function roleOf(cluster: ClusterView, { id, isLearner, status, connectedMs }: MemberView): string {
+  // A member that fails only the status request, as with a rejected certificate, still has its role.
+  if (status === undefined && connectedMs === undefined && id !== cluster.memberId) return 'unreachable';
   if (id === cluster.leader) return 'leader';
   return isLearner ? 'learner' : 'follower';
 }
@@ -128,8 +130,4 @@ export function nameOf({ id, name }: MemberView): string {
 function healthOf({ status }: MemberView): 'good' | 'warn' | 'bad' {
   if (status === undefined) return 'bad';
   return status.errors.length > 0 ? 'warn' : 'good';
-}
-
-function roundTrip({ roundTripMs }: MemberView): number | undefined {
-  return roundTripMs === undefined ? undefined : roundTripMs / 1000;
 }

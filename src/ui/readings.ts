@@ -72,6 +72,11 @@ export function lag({ members }: ClusterView, { status }: MemberView): number | 
   return Math.max(0, committed - status.appliedIndex);
 }
 
+/** In seconds. Undefined while the member is disconnected, because the server then reports the last value. */
+export function roundTrip({ connectedMs, roundTripMs }: MemberView): number | undefined {
+  return connectedMs === undefined || roundTripMs === undefined ? undefined : roundTripMs / 1000;
+}
+
 function requests(before: Reading | undefined, now: Reading, seconds: number): Record<string, number | undefined> {
   const kindOf = ({ grpc_method: method = '' }: Readonly<Record<string, string>>): string =>
     KIND_OF_METHOD.get(method) ?? 'Other';
@@ -109,10 +114,10 @@ function memberFigures(cluster: ClusterView | undefined): Row {
   const row: Record<string, number | undefined> = {};
   if (cluster === undefined) return row;
   for (const member of cluster.members) {
-    const { id, status, roundTripMs } = member;
+    const { id, status } = member;
     row[lagOf(id)] = lag(cluster, member);
     row[sizeOf(id)] = status?.dbSizeBytes;
-    row[roundTripOf(id)] = roundTripMs === undefined ? undefined : roundTripMs / 1000;
+    row[roundTripOf(id)] = roundTrip(member);
   }
   return row;
 }

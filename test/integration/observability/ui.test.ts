@@ -292,6 +292,23 @@ describe.runIf(hasBrowser())('the dashboard of a three-member cluster', () => {
     expect(await background()).not.toBe(dark);
   });
 
+  test('shows a revision above 10^9, as after a restore, on one line', async () => {
+    const page = await open('about:blank');
+    await page.route('**/ui/api/cluster', async (route) => {
+      const view = (await (await route.fetch()).json()) as object;
+      await route.fulfill({ json: { ...view, revision: 12_000_000_034 } });
+    });
+    await page.goto(url);
+    const revision = page.locator('[data-tile=Revision] strong');
+    await expectText(revision, '12,000,000,034');
+    const oneLine = (await page.locator('[data-tile=Watchers] strong').boundingBox())?.height;
+    for (const width of [1250, 800, 390]) {
+      await page.setViewportSize({ width, height: 900 });
+      expect((await revision.boundingBox())?.height).toBe(oneLine);
+    }
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  });
+
   test('shows a stopped member as down, and keeps updating the others', async () => {
     const [follower] = await cluster.followers();
     if (follower === undefined) throw new Error('no follower');
@@ -301,6 +318,8 @@ describe.runIf(hasBrowser())('the dashboard of a three-member cluster', () => {
     await row.locator('.dot.bad').waitFor();
     await expectText(row.locator('.trouble'), /ECONNREFUSED|no answer|connection|session/i);
     await expectText(page.locator('.health'), '2 of 3 members answer');
+    await expectText(row.locator('[data-label=Role]'), 'unreachable');
+    await expectText(row.locator('[data-label="Round trip"]'), /^–$/);
   });
 });
 

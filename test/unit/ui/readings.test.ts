@@ -11,6 +11,7 @@ function member(id: string, raftIndex: number, appliedIndex: number): MemberView
     isLearner: false,
     clientURLs: [],
     peerURLs: [],
+    connectedMs: 1000,
     roundTripMs: 2,
     status: { ...status, dbSizeBytes: 1000 + appliedIndex, dbInUseBytes: 10 },
   };
@@ -66,7 +67,7 @@ describe('dashboard figures', () => {
 
   test("give each member's lag, database size and round-trip time", () => {
     const unreachable: MemberView = { ...member('c', 0, 0), error: 'no answer' };
-    const { status: _, ...withoutStatus } = unreachable;
+    const { status: _, connectedMs: __, ...withoutStatus } = unreachable;
     const view = cluster(member('a', 50, 48), member('b', 45, 40), withoutStatus);
     const { row } = figures(undefined, { seconds: 1, metrics: undefined, cluster: view });
     expect(row[lagOf('a')]).toBe(2);
@@ -74,6 +75,7 @@ describe('dashboard figures', () => {
     expect(row[lagOf('c')]).toBeUndefined();
     expect(row[sizeOf('b')]).toBe(1040);
     expect(row[roundTripOf('b')]).toBe(0.002);
+    expect(row[roundTripOf('c')]).toBeUndefined();
     expect(lag(view, withoutStatus)).toBeUndefined();
   });
 
