@@ -2,18 +2,18 @@
  * Generates docs/command-reference.md from the definitions that yargs gets. With --check it writes nothing, and fails if
  * the page is stale.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { format, resolveConfig } from 'prettier';
 import type { Argv, CommandModule, Options } from 'yargs';
 import { connectionOptions } from '#tools/cli/client/options.ts';
 import { dataCommandModules } from '#tools/cli/run-subcommand.ts';
 import { SUBCOMMANDS } from '#tools/cli/subcommands.ts';
 import { COMMANDS } from '#adapters/config/commands.ts';
+import { AFTER_CONNECTING, COMMAND_NOTES, CONNECTING, FILES } from './command-notes.ts';
+import { code, table, writePage } from './generated-page.ts';
 
-const FILE = join(import.meta.dirname, '..', 'docs', 'command-reference.md');
 const CONNECTION = connectionOptions({});
+/** Options that many commands define as `init` does. The page describes them once. */
+const COMMON_NAMES = ['dir', 'timeout', 'command-timeout', 'write-out'];
 
 interface Definition {
   readonly name: string;
@@ -57,47 +57,59 @@ async function allDefinitions(): Promise<Definition[]> {
 }
 
 function escaped(text: string): string {
-  return text.replaceAll(/[|<*_]/g, '\\$&');
+  return text.replaceAll(/[<*_~]/g, '\\$&');
 }
 
-function optionRow([name, option]: [string, Options]): string {
+function optionCells([name, option]: [string, Options]): string[] {
   const { alias, type, choices, demandOption, describe = '' } = option;
   const names = [`--${name}`, ...[alias ?? []].flat().map((short) => `-${short}`)];
-  const value = choices?.join(', ') ?? (type === 'boolean' ? '' : type);
+  const value = choices?.join(', ') ?? (type === 'boolean' ? '' : (type ?? ''));
   const fallback = option.defaultDescription ?? String(option.default ?? '');
-  const shown = demandOption === true ? 'required' : fallback && `\`${fallback}\``;
-  return `| \`${names.join('`, `')}\` | ${value} | ${shown} | ${escaped(describe)} |`;
+  // A default such as "the host name" is a description, not a value.
+  const shown = fallback.includes(' ') ? fallback : code(fallback);
+  return [names.map(code).join(', '), value, demandOption === true ? 'required' : shown, escaped(describe)];
 }
 
 function optionTable(options: readonly [string, Options][]): string {
-  if (options.length === 0) return '';
-  return ['| option | value | default | meaning |', '| - | - | - | - |', ...options.map(optionRow)].join('\n');
+  return table(['option', 'value', 'default', 'meaning'], options.map(optionCells));
 }
 
-function section({ name, usage, description, options }: Definition): string[] {
-  const own = Object.entries(options).filter(
-    ([flag, option]) => option.hidden !== true && !isDeepStrictEqual(option, CONNECTION[flag]),
+function section({ name, usage, description, options }: Definition, common: Definition['options']): string[] {
+  const visible = Object.entries(options).filter(([, option]) => option.hidden !== true);
+  const shared = visible.filter(([flag, option]) => isDeepStrictEqual(option, common[flag])).map(([flag]) => flag);
+  const connects = 'dial-timeout' in options;
+  const own = visible.filter(
+    ([flag, option]) => !shared.includes(flag) && !(connects && isDeepStrictEqual(option, CONNECTION[flag])),
   );
-  const connects = 'dial-timeout' in options ? ' It also takes the [connection options](#connection-options).' : '';
-  const synopsis = `quorate ${name} ${usage}`.trim();
-  return [`## ${name}`, `\`${synopsis}\`: ${escaped(description)}.${connects}`, optionTable(own)];
+  const also = [
+    ...(connects ? ['the [connection options](#connecting)'] : []),
+    ...shared.map((flag) => `[\`--${flag}\`](#common-options)`),
+  ];
+  return [
+    `### ${name}`,
+    `${code(`quorate ${name} ${usage}`.trim())}: ${escaped(description)}.${also.length > 0 ? ` It also takes ${new Intl.ListFormat('en-GB').format(also)}.` : ''}`,
+    optionTable(own),
+    COMMAND_NOTES[name] ?? '',
+  ];
 }
 
 const definitions = await allDefinitions();
+const common = Object.entries(definitions.find(({ name }) => name === 'init')?.options ?? {}).filter(([flag]) =>
+  COMMON_NAMES.includes(flag),
+);
 const page = [
   '# Command reference',
-  "<!-- Generated from the commands' definitions by scripts/gen-command-reference.ts. Do not edit. -->",
-  'Without a command, `quorate` runs a server with [these flags](flags.md). [commands.md](commands.md) explains what the commands share.',
+  "<!-- Generated from the commands' definitions and scripts/command-notes.ts by scripts/gen-command-reference.ts. Do not edit. -->",
+  'Without a command, `quorate` runs a server with [these flags](flags.md). `quorate help COMMAND` prints the options of a command. One that has no effect causes a warning.',
   definitions.map(({ name }) => `[${name}](#${name.replace(' ', '-')})`).join(' · '),
-  ...definitions.flatMap(section),
-  '## Connection options',
-  'Each has a variable, such as `ETCDCTL_DIAL_TIMEOUT` for `--dial-timeout`.',
+  '## Connecting',
+  CONNECTING,
   optionTable(Object.entries(CONNECTION)),
+  AFTER_CONNECTING,
+  FILES,
+  '## Common options',
+  optionTable(common),
+  '## Commands',
+  ...definitions.flatMap((definition) => section(definition, Object.fromEntries(common))),
 ].join('\n\n');
-const wanted = await format(page, { ...(await resolveConfig(FILE)), parser: 'markdown' });
-if (!process.argv.includes('--check')) {
-  writeFileSync(FILE, wanted);
-} else if (!existsSync(FILE) || readFileSync(FILE, 'utf8') !== wanted) {
-  console.error('docs/command-reference.md is stale; run: node_modules/.bin/node scripts/gen-command-reference.ts');
-  process.exitCode = 1;
-}
+await writePage('command-reference.md', page);

@@ -1,20 +1,10 @@
 /**
- * Generates docs/flags.md from the option table, docs/compatibility.md and docs/command-reference.md. With --check it
- * writes nothing, and fails if a file is stale.
+ * Generates docs/flags.md, docs/compatibility.md and docs/command-reference.md. With --check it writes nothing, and fails if
+ * a page is stale.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { format, resolveConfig } from 'prettier';
-import { flagsDoc } from '#adapters/config/flags-doc.ts';
+import { flagsDoc } from './flags-doc.ts';
+import { writePage } from './generated-page.ts';
 
-const FILE = join(import.meta.dirname, '..', 'docs', 'flags.md');
-
-const wanted = await format(flagsDoc(), { ...(await resolveConfig(FILE)), parser: 'markdown' });
-if (!process.argv.includes('--check')) {
-  writeFileSync(FILE, wanted);
-} else if (!existsSync(FILE) || readFileSync(FILE, 'utf8') !== wanted) {
-  console.error('docs/flags.md is stale; run: node_modules/.bin/node scripts/gen-flags-doc.ts');
-  process.exitCode = 1;
-}
+await writePage('flags.md', flagsDoc());
 await import('./gen-compatibility-doc.ts');
 await import('./gen-command-reference.ts');

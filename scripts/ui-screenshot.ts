@@ -93,7 +93,9 @@ async function shootFlood(): Promise<void> {
     await page.getByRole('button', { name: 'Prefixes in /registry/example.com/reports/' }).click();
     await page.mouse.move(0, 0);
     await shoot(page, 'ui-usage.png', 'light');
-    console.log(await quorateOutput('usage', `--endpoints=${server.endpoint}`, '--prefixes=2', '--children=1', '--keys=0'));
+    console.log(
+      await quorateOutput('usage', `--endpoints=${server.endpoint}`, '--prefixes=2', '--children=1', '--keys=0'),
+    );
     return load;
   });
 }

@@ -1,11 +1,13 @@
-/** Why an etcd flag has no effect in quorate, or is not offered. Flags without a note show only their status. */
+/** How each of etcd's flags compares. docs/flags.md prints the notes, and docs/compatibility.md counts the statuses. */
+import type { OptionSpec } from '#adapters/config/option-spec.ts';
+import type { Entry } from './entry.ts';
 
-export const FLAG_NOTES: Readonly<Record<string, string>> = {
+/** Why a flag has no effect, or is not offered. */
+const FLAG_NOTES: Readonly<Record<string, string>> = {
   'backend-bbolt-freelist-type': 'The database is LMDB.',
   'backend-batch-limit': 'Each commit takes all buffered writes.',
   'memory-mlock': 'The database is memory-mapped; the operating system decides what stays in memory.',
-  'disable-log-sampling':
-    'Log lines that any connecting client can trigger are always rate-limited, to a burst of 50 and then 5 per second. Other lines are never dropped.',
+  'disable-log-sampling': 'That limit is a burst of 50 lines, and then 5 per second.',
   'max-snapshots': 'No .snap files are written.',
   'v2-deprecation': 'There is no v2 API.',
   'enable-v2': 'The v2 API, which etcd 3.6 removed.',
@@ -21,7 +23,7 @@ const UNREADABLE_LIST =
   'quorate refuses to start if the CRL is unreadable, because it cannot know which certificates are revoked.';
 
 /** Supported flags that behave differently from etcd. */
-export const FLAG_DIFFERENCES: Readonly<Record<string, string>> = {
+const FLAG_DIFFERENCES: Readonly<Record<string, string>> = {
   'quota-backend-bytes':
     "Counts only pages in use, minus the 40 kB by which an empty database is larger than etcd's. The NOSPACE alarm clears itself once space is free, so that the cluster does not wait for an operator; `--auto-disarm=false` keeps etcd's behaviour.",
   'force-new-cluster':
@@ -32,9 +34,12 @@ export const FLAG_DIFFERENCES: Readonly<Record<string, string>> = {
   'peer-crl-file': UNREADABLE_LIST,
 };
 
-const PROXY_TIMES = /^proxy-/;
-
-export function flagNote(name: string): string {
-  if (PROXY_TIMES.test(name)) return 'See `--proxy`.';
-  return FLAG_NOTES[name] ?? '';
+export function flagEntry({ name, type, support }: OptionSpec): Entry {
+  if (support === 'supported' || type === 'ignored') {
+    const difference = FLAG_DIFFERENCES[name];
+    return { name, status: difference === undefined ? 'works' : 'differs', note: difference ?? '' };
+  }
+  const label = { noEffect: 'No effect', removed: 'Removed', unsupported: 'Not offered' }[support];
+  const note = `**${label}.** ${FLAG_NOTES[name] ?? ''}`.trim();
+  return { name, status: support === 'noEffect' ? 'differs' : 'not offered', note };
 }

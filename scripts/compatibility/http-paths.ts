@@ -55,7 +55,7 @@ const DEBUG: readonly Omit<PathProbe, 'listener'>[] = [
     shown: `/debug/pprof/${name}?seconds=N`,
     status: 200,
     is: 'differs',
-    note: `${PPROF} Node's ${name === 'profile' ? '.cpuprofile' : '.heapprofile'} instead of Go's format ([observability.md](observability.md)).`,
+    note: `${PPROF} Returns [Node's formats](observability.md#profiles) instead of Go's.`,
   })),
   ...['goroutine', 'threadcreate', 'block', 'mutex', 'symbol', 'trace?seconds=1'].map(
     (name): Omit<PathProbe, 'listener'> => ({

@@ -31,7 +31,7 @@ const REMARKS: Readonly<Record<string, Remark>> = {
   },
   'etcdserverpb.Maintenance/Defragment': {
     status: 'differs',
-    note: 'Does not block reads or writes. It is never needed for performance, because free pages are reused.',
+    note: 'Does not block reads or writes. Free pages are reused, so it only serves to shrink the file.',
   },
   'etcdserverpb.Maintenance/HashKV': {
     status: 'differs',
@@ -47,7 +47,7 @@ const REMARKS: Readonly<Record<string, Remark>> = {
   },
 };
 
-const ETCD_RPCS: readonly Entry[] = ALL_SERVICES.flatMap(({ name: service, methods }) =>
+export const ETCD_RPCS: readonly Entry[] = ALL_SERVICES.flatMap(({ name: service, methods }) =>
   Object.keys(methods).map((method): Entry => {
     const name = `${service}/${method}`;
     return { name, ...(REMARKS[name] ?? { status: 'works', note: '' }) };

@@ -96,7 +96,7 @@ function own(command: string): string {
   return isSubcommand([command.split(' ')[0] ?? '']) ? ` \`quorate ${command}\` does the same.` : '';
 }
 
-const OWN_DATABASE = "Works only on etcd's data directories; quorate uses another database format.";
+const OWN_DATABASE = "Needs etcd's database format.";
 
 export const ETCDUTL_COMMANDS: readonly ToolCommand[] = [
   { command: 'snapshot status', status: 'works', note: own('snapshot status').trim(), test: RESTORE },
@@ -104,7 +104,7 @@ export const ETCDUTL_COMMANDS: readonly ToolCommand[] = [
   {
     command: 'defrag',
     status: 'not offered',
-    note: `${OWN_DATABASE} \`etcdctl defrag\` works, but is rarely needed.`,
+    note: `${OWN_DATABASE} Use \`etcdctl defrag\`.`,
   },
   { command: 'hashkv', status: 'not offered', note: `${OWN_DATABASE}${own('hashkv')}`, since: '3.6' },
   { command: 'migrate', status: 'not offered', note: `${OWN_DATABASE} Use \`etcdctl downgrade\`.`, since: '3.6' },

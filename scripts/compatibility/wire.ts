@@ -1,10 +1,6 @@
 /** Differences that fit no table: gRPC and HTTP on the wire, and discovery. */
 
-export const ON_THE_WIRE = `A test sends raw requests to both servers, and compares the gRPC status, message and HTTP status of the responses. It covers unknown methods,
-compressed messages, and malformed timeouts, content types, methods, encodings and metadata. It also covers stream limits, pings in both
-directions, and connection shutdown. These differences remain:
-
-- Responses are never compressed. etcd compresses them if the client sends \`grpc-encoding: gzip\`.
+export const ON_THE_WIRE = `- Responses are never compressed. etcd compresses them if the client sends \`grpc-encoding: gzip\`.
 - The content type of a response is always \`application/grpc\`, without the suffix of the request's content type.
 - A unary call with two messages, no message or a truncated message fails with Internal. etcd uses the first message, or returns Unknown.
 - A request without \`:scheme\` or \`:path\`, or with a \`te\` other than \`trailers\`, is a protocol error, as RFC 9113 requires.
@@ -19,7 +15,9 @@ directions, and connection shutdown. These differences remain:
 - Calls that are open when the server stops end with a gRPC status. etcd closes the connection instead.
 `;
 
-export const OVER_HTTP = `- With authentication on, etcd rejects gateway requests whose client certificate has a common name. quorate serves them: it ignores the
+export const OVER_HTTP = `The JSON gateway, the health checks and the peer paths work as in etcd, with these exceptions:
+
+- With authentication on, etcd rejects gateway requests whose client certificate has a common name. quorate serves them: it ignores the
   common name and authenticates by token.
 - Without TLS, etcd rejects non-gRPC requests over HTTP/2 with 415. quorate serves all paths over HTTP/2.
 - quorate closes WebSockets with a reason, and also serves unary calls over them. It rejects origins that \`--cors\` does not list.

@@ -75,7 +75,7 @@ export const CLUSTERING_OPTIONS = [
     default: '2s',
     support: 'supported',
     fileKey: 'discovery-config/client/keepalive-time',
-    help: 'Time between two pings of the discovery service; at least 10s.',
+    help: 'Time between two pings of the discovery service. A value below 10s acts as 10s.',
   },
   {
     name: 'discovery-keepalive-timeout',

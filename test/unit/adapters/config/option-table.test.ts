@@ -3,7 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { variableOf } from '#adapters/config/environment.ts';
-import { flagsDoc } from '#adapters/config/flags-doc.ts';
+import { parseConfigFile } from '#adapters/config/config-file.ts';
+import { flagsDoc } from '../../../../scripts/flags-doc.ts';
 import type { OptionType } from '#adapters/config/option-spec.ts';
 import { valueFromText } from '#adapters/config/option-value.ts';
 import { findOption, OPTION_GROUPS, optionNames } from '#adapters/config/options.ts';
@@ -71,6 +72,11 @@ describe('docs/flags.md', () => {
   test('names every option', () => {
     const doc = flagsDoc();
     for (const [name] of optionNames()) expect(doc).toContain(`\`${name}\``);
+  });
+
+  test.each(['flags', 'emergencies'])('the YAML example in %s.md has only valid keys and values', (page) => {
+    const [, example = ''] = /```yaml\n(.*?)```/s.exec(readFileSync(join(REPO, `docs/${page}.md`), 'utf8')) ?? [];
+    expect(parseConfigFile(page, example).warnings).toEqual([]);
   });
 
   test('is what the table generates', () => {

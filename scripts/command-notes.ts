@@ -1,0 +1,52 @@
+/** The parts of docs/command-reference.md that the commands' definitions do not hold. */
+
+export const CONNECTING = `These options are \`etcdctl\`'s, and may stand before or after the command. Each overrides a variable, such as \`ETCDCTL_DIAL_TIMEOUT\` for \`--dial-timeout\`. On a machine that \`init\` or \`join\` set up, run this as root:
+
+\`\`\`sh
+export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=/etc/quorate/pki/ca.crt
+export ETCDCTL_CERT=/etc/quorate/pki/client.crt ETCDCTL_KEY=/etc/quorate/pki/client.key
+\`\`\`
+`;
+
+export const AFTER_CONNECTING = `- **An endpoint** is \`host:port\`, or an \`http\`, \`https\`, \`unix\` or \`unixs\` URL. \`--discovery-srv\` reads the records \`_etcd-client-ssl\` and \`_etcd-client\`.
+- **Of several endpoints**, a command uses the first that serves linearizable reads, and chooses again when that member fails. If none serves, it uses one that is reachable:
+  \`usage\` needs no quorum. \`doctor\` examines all.
+- **TLS** is on with \`--cacert\`, \`--cert\` or \`--key\`. Without \`--cacert\`, the system's CAs are trusted. An \`http://\` endpoint is still tried without TLS first, as in \`etcdctl\`.
+- **The proxy** is \`HTTPS_PROXY\` for every scheme, except for loopback and \`NO_PROXY\`. \`grpc_proxy\` and \`no_grpc_proxy\` override these. If no endpoint can be reached, \`http_proxy\` is tried.
+- **In a search of the history**, \`--command-timeout\` limits the server's silence, not the whole search.
+`;
+
+export const FILES = `## Data directories
+
+\`verify\`, \`inspect\`, \`usage\`, \`hashkv\` and \`to-etcd\` take a stopped member's directory as an argument or with \`--data-dir\`. They refuse a directory that a server is using, and keep servers out while they read it.
+Except for \`to-etcd\`, they work on a read-only volume.
+
+## Temporary files
+
+\`drill\`, \`inspect\`, \`usage\`, \`hashkv\`, and \`undo\` and \`history\` with \`--from\`, work on a copy of the database in a private directory under \`TMPDIR\` (by default \`/tmp\`). If that is not writable,
+they warn and use \`/var/tmp\` or else \`/dev/shm\`, which takes memory. \`snapshot save\` works beside its output file.
+
+The copy is removed at the end, and on SIGINT, SIGTERM, SIGHUP and SIGQUIT. **After SIGKILL or a power loss, remove the \`quorate-*\` directory yourself**: it holds all values unencrypted, Secrets included.
+`;
+
+const USAGE = `[Emergencies](emergencies.md#the-store-fills-up) shows a report, and explains its columns.
+
+- Under a Kubernetes prefix, keys are grouped by resource type and then by namespace. Other keys are grouped by their first two path segments.
+- \`usage\` detects prefixes other than the member's \`--kubernetes-prefix\` from a sample of the values. That costs a scan, so \`--watch\`, sorting by a rate and the dashboard do not.
+- \`--prefix by-dev/meta/ --children 20\` lists that prefix's 20 largest parts. Below the first level, the member scans the index on request, for up to 45 s and four requests at a time, and shows \`-\` for rates that it does not keep.
+- After a start or the installation of a snapshot, a member counts its keys again, with at most 25% of its main thread. A report from an unfinished count or scan says \`INCOMPLETE\`, and its sizes are lower bounds.
+- A member tracks 1,024 prefixes on the first level and 16,384 on the second. Beyond that, it folds the smaller half into \`(other)\`. A folded prefix returns after about 64 kB of writes.
+- The lists of keys are kept for the whole store, so with \`--prefix\` they may be short. Update counts are lower bounds.
+- The writer is the entry of \`managedFields\` that changed last. It is missing for encrypted values, and above 256 KiB. Nothing else of a value is shown.
+- With authentication, the user must be allowed to read all keys under \`--prefix\`.
+- A snapshot or data directory may be etcd's. Its report has no rates, and counts the updates in the stored history.
+- \`-w json\` prints one line per report, with [these fields](../src/core/ports/usage-report.ts).
+`;
+
+/** Text that follows a command's options, by the command's name. */
+export const COMMAND_NOTES: Readonly<Record<string, string>> = {
+  usage: USAGE,
+  undo: `[undo.md](undo.md) explains what it changes. \`-w json\` prints one line: a [list](../src/tools/cli/undo/list-deletions.ts), whose rows have the \`options\` that undo them, or a
+[plan](../src/tools/cli/undo/plan-report.ts), also when applying it fails. \`usage\`, \`undo\` and \`history\` write an unprintable byte of a key as \`\\xNN\` and a backslash as \`\\\\\`, and accept the same.`,
+  history: `It describes values without printing them. With \`--from\`, it needs no running cluster. \`-w json\` prints [these fields](../src/tools/cli/undo/key-history.ts).`,
+};

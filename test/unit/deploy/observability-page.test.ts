@@ -1,0 +1,32 @@
+/** docs/observability.md lists exactly the metrics that the sources register, and the alerts that are shipped. */
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { SELF_CHECK_PROBLEMS } from '#core/base/self-check.ts';
+
+const REPO = join(import.meta.dirname, '../../..');
+const read = (path: string): string => readFileSync(join(REPO, path), 'utf8');
+const page = read('docs/observability.md');
+
+function names(text: string, pattern: RegExp): string[] {
+  return [...new Set(Array.from(text.matchAll(pattern), ([, name = '']) => name))].sort();
+}
+
+test("the page lists every metric that is not etcd's, and no other", () => {
+  const sources = globSync('src/{adapters,member,server}/**/*.ts', { cwd: REPO }).map(read).join('\n');
+  // Also matches the start of a name that is built from parts, which this test could not check.
+  const registered = names(sources, /['`]((?:quorate|nodejs)_\w*)(?:'|\$\{)/g);
+  expect(registered).toContain('quorate_build_info');
+  expect(names(page, /`((?:quorate|nodejs)_\w+)/g)).toEqual(registered);
+});
+
+test('the page lists every shipped alert, and no other', () => {
+  const shipped = names(read('deploy/prometheus/quorate-rules.yaml'), /- alert: (\w+)/g);
+  expect(shipped).toContain('quorateDiskStalled');
+  expect(names(page, /`(quorate[A-Z]\w+)`/g)).toEqual(shipped);
+});
+
+test('the page lists every problem of the self-checks', () => {
+  const problems = Object.values(SELF_CHECK_PROBLEMS).flatMap((check) => Object.keys(check));
+  expect(problems.filter((name) => !page.includes(`\`${name}\``))).toEqual([]);
+});
