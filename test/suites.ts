@@ -53,6 +53,7 @@ export const LONG: readonly string[] = [
   'integration/api/snapshot-stream',
   'integration/api/space',
   'integration/etcd/to-etcd',
+  'integration/etcd/way-back',
   'integration/observability/ui',
   'integration/commands/undo',
   'integration/releases/upgrade',

@@ -51,10 +51,11 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'control-plane',
-    summary: 'The compliance suite, undo and the chart on a real control plane',
+    summary: 'The compliance suite, several stores, undo and the chart on a real control plane',
     script: [
       'test',
       'own-plane.test.ts',
+      'several-stores.test.ts',
       'undo-control-plane.test.ts',
       'cluster-commands/api-server',
       'test/k8s/chart.test.ts',

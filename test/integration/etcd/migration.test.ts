@@ -126,10 +126,10 @@ describe.skipIf(!available)('the guide for migrating from etcd to quorate', () =
     },
   );
 
-  test('has no step that these tests do not cover', async () => {
+  test('has no step that neither these tests nor way-back.test.ts cover', async () => {
     guide = await MigrationGuide.create();
     expect(guide.stepNames.sort()).toEqual(
-      'add backup check helpers lead promote remove snapshot-back start start-etcd who'.split(' '),
+      'add backup check helpers lead promote remove snapshot-back start start-etcd to-etcd who'.split(' '),
     );
   });
 

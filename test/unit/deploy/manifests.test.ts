@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { parseAllDocuments } from 'yaml';
+import { parse, parseAllDocuments } from 'yaml';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 
@@ -249,6 +249,20 @@ describe('the examples for kubeadm', () => {
       expect(endpoint).toMatch(/^https:\/\//);
       expect(port(endpoint)).toBe(port(member.advertiseClientUrls[0]?.text ?? ''));
     }
+  });
+
+  test('the documented backup has valid flags, and its folder and key are on volumes of the static pod', () => {
+    const { etcd } = parse(/```yaml\n(.*?)```/s.exec(read('docs/kubernetes.md'))?.[1] ?? '');
+    const flags = (etcd.local.extraArgs as Labels[]).map(({ name, value }) => `--${name}=${value}`);
+    expect(configOf(flags).backup?.to).toBe('file:///mnt/backup/quorate');
+    // kubeadm mounts this folder by itself.
+    expect(flags).toContain('--backup-key-file=/etc/kubernetes/pki/etcd/backup.key');
+    expect(theOnly('deploy/kubeadm/backup-patches/etcd-backup.yaml')).toMatchObject({
+      spec: {
+        containers: [{ name: 'etcd', volumeMounts: [{ name: 'backup', mountPath: '/mnt/backup' }] }],
+        volumes: [{ name: 'backup', hostPath: { path: '/mnt/backup' } }],
+      },
+    });
   });
 
   test('stacked etcd: the image tag matches the etcd version that quorate reports', () => {

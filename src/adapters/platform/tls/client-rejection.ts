@@ -5,7 +5,7 @@
  * where an etcd client sees `remote error: tls: bad certificate`. For TLS 1.3, this module therefore builds the alert
  * itself, as the first record that the server encrypts after the handshake. TLS 1.2 clients get no alert.
  *
- * This fails closed: it runs only after the decision to reject, and every path destroys the socket (docs/security.md).
+ * This fails closed: it runs only after the decision to reject, and every path destroys the socket (ADR 11).
  */
 import { createCipheriv, createHmac } from 'node:crypto';
 import type { Socket } from 'node:net';

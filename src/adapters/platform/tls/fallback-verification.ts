@@ -8,7 +8,7 @@
  *
  * Node reports only one verification error, which may hide others, so this module verifies the certificate again in
  * full. It fails closed: acceptance needs a valid signature directly from a configured CA, and an unknown algorithm, an
- * unknown critical extension or malformed DER causes rejection (docs/security.md).
+ * unknown critical extension or malformed DER causes rejection (ADR 11).
  */
 import { X509Certificate } from 'node:crypto';
 import { DerError, DerReader, Tag } from './der-reader.ts';

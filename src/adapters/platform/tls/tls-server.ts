@@ -105,7 +105,7 @@ export function trustEveryCa(server: tls.Server): void {
  * `keylog` is the first event that exposes the socket. Creating the server with `rejectUnauthorized: false` would
  * instead let clients without a certificate finish the handshake, and they would get no alert.
  *
- * This fails closed (docs/security.md). OpenSSL still verifies in full, and the `secureConnection` handler rejects
+ * This fails closed (ADR 11). OpenSSL still verifies in full, and the `secureConnection` handler rejects
  * everything that isVerified() does not accept. If Node renames the field, its own rejection applies again, and only
  * the fallback verification and the alerts are lost.
  */

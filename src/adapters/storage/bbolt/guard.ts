@@ -22,7 +22,7 @@ To go back to etcd: stop quorate, then convert the directory:
 
   quorate to-etcd --data-dir THIS-DIRECTORY
 
-docs/operations.md has the whole procedure, for one member and for a cluster.
+docs/migrate-from-etcd.md has the whole procedure, for one member and for a cluster.
 `;
 
 /** The guard has two pages, the minimum that bbolt reads. */

@@ -17,6 +17,8 @@ export interface ControlPlaneOptions {
   readonly binaries: Binaries;
   readonly eventTtlSeconds: number;
   readonly compactionSeconds: number;
+  /** A value of --etcd-servers-overrides. Each of its entries gets a new store, whose URLs replace the entry's. */
+  readonly overrides?: string;
 }
 
 const TOKEN = 'compliance';
@@ -34,6 +36,8 @@ export class ControlPlane {
   /** The path of the administrator's kubeconfig. */
   readonly kubeconfig: string;
   readonly store: Store;
+  /** `store`, and then those of the overrides. */
+  readonly stores: Store[];
   readonly client: KubeClient;
   readonly #folder: CertificateFolder;
   readonly #accounts: Issued;
@@ -69,6 +73,7 @@ export class ControlPlane {
     this.#folder = folder;
     this.#accounts = accounts;
     this.store = store;
+    this.stores = [store];
     this.access = access;
     this.kubeconfig = kubeconfig;
     this.client = new KubeClient(access);
@@ -87,7 +92,7 @@ export class ControlPlane {
     await this.#nodes?.stop();
     this.client.close();
     for (const component of this.#components.reverse()) await component.stop();
-    await this.store.stop();
+    await Promise.all(this.stores.map((store) => store.stop()));
     this.#folder.remove();
   }
 
@@ -97,6 +102,7 @@ export class ControlPlane {
     const tokens = this.#folder.write('tokens.csv', `${TOKEN},admin,admin,system:masters\n`);
     this.#start('kube-apiserver', options.binaries.apiServer, [
       `--etcd-servers=${this.store.urls}`,
+      ...(await this.#startOverrides(authority, options)),
       `--etcd-cafile=${authority.caFile}`,
       `--etcd-certfile=${storeClient.certFile}`,
       `--etcd-keyfile=${storeClient.keyFile}`,
@@ -117,6 +123,19 @@ export class ControlPlane {
     ]);
     await until('kube-apiserver is ready, or has exited', () => this.#isReadyOrEnded(), START_TIMEOUT_MS);
     for (const name of this.ended) throw new Error(`${name} has exited:\n${this.logTail(name)}`);
+  }
+
+  /** Resolves to the API server's flags for them. */
+  async #startOverrides(authority: Authority, { store: kind, overrides }: ControlPlaneOptions): Promise<string[]> {
+    if (overrides === undefined) return [];
+    const entries: string[] = [];
+    for (const entry of overrides.split(',')) {
+      const [resource, urls = ''] = entry.split('#');
+      const store = await Store.start(kind, urls.split(';').length, authority);
+      this.stores.push(store);
+      entries.push(`${resource}#${store.urls.replaceAll(',', ';')}`);
+    }
+    return [`--etcd-servers-overrides=${entries.join(',')}`];
   }
 
   async #isReadyOrEnded(): Promise<boolean> {

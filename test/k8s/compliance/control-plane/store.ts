@@ -1,8 +1,10 @@
 /** The store of a control plane: one or several etcd or quorate members with client certificates, as under kubeadm. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { credentials } from '@grpc/grpc-js';
 import type { Authority } from '../../../support/certificates.ts';
 import { freePort } from '../../../support/free-port.ts';
 import { startQuorate } from '../../../support/quorate-process.ts';
+import { RawClient } from '../../../support/raw-client.ts';
 import { startEtcd } from '../../../support/real-etcd.ts';
 import type { ServerKind, ServerProcess } from '../../../support/server-process.ts';
 
@@ -11,6 +13,7 @@ const READY_TIMEOUT_MS = 120_000;
 export class Store {
   readonly kind: ServerKind;
   readonly #members: readonly ServerProcess[];
+  readonly #authority: Authority;
   #killing: Promise<void> = Promise.resolve();
   #stopped = false;
   #kills = 0;
@@ -44,16 +47,24 @@ export class Store {
         return kind === 'etcd' ? startEtcd(options) : startQuorate(options);
       }),
     );
-    return new Store(kind, members);
+    return new Store(kind, members, authority);
   }
 
-  private constructor(kind: ServerKind, members: readonly ServerProcess[]) {
+  private constructor(kind: ServerKind, members: readonly ServerProcess[], authority: Authority) {
     this.kind = kind;
     this.#members = members;
+    this.#authority = authority;
   }
 
   get urls(): string {
     return this.#members.map(({ clientUrl }) => clientUrl).join(',');
+  }
+
+  /** A client of the first member, which the caller must close. */
+  async connect(): Promise<RawClient> {
+    const { key, cert } = await this.#authority.issue('reader', { usages: ['client'] });
+    const tls = credentials.createSsl(Buffer.from(this.#authority.cert), Buffer.from(key), Buffer.from(cert));
+    return new RawClient(this.#members[0]!.endpoint, {}, tls);
   }
 
   /** The number of kills so far. */
