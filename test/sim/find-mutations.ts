@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BACKUP_MUTATIONS } from './backup-mutations.ts';
-import type { MutantOrder, MutantReport } from './mutant.ts';
+import type { MutantMessage, MutantOrder, MutantReport } from './mutant.ts';
 import { type Mutation, MUTATIONS } from './mutations.ts';
 import { type PlanName, planOf } from './plan-file.ts';
 import { runPlan } from './run.ts';
@@ -11,6 +11,12 @@ import { type SourceMutation, SOURCE_MUTATIONS } from './source-mutations.ts';
 
 /** Maps each planted bug to the plan to try first. */
 const FOUND_BY = join(import.meta.dirname, 'found-by.json');
+
+/**
+ * Some planted bugs cause an endless loop in which virtual time does not advance. The limit is per plan, so that the
+ * machine's speed does not decide how many plans are tried.
+ */
+const PLAN_TIMEOUT_MS = 120_000;
 
 export type AnyMutation = Mutation | SourceMutation;
 
@@ -20,9 +26,9 @@ export function foundBy(): Record<string, PlanName> {
   return JSON.parse(readFileSync(FOUND_BY, 'utf8')) as Record<string, PlanName>;
 }
 
-/** Runs plans until one fails; rejects where that takes longer than `maxMs`. */
-export function findMutation(mutation: AnyMutation, plans: readonly PlanName[], maxMs?: number): Promise<MutantReport> {
-  return 'edits' in mutation ? findInSource({ name: mutation.name, plans }, maxMs) : findHere(mutation, plans);
+/** Runs plans until one fails. */
+export function findMutation(mutation: AnyMutation, plans: readonly PlanName[]): Promise<MutantReport> {
+  return 'edits' in mutation ? findInSource({ name: mutation.name, plans }) : findHere(mutation, plans);
 }
 
 async function findHere(mutation: Mutation, plans: readonly PlanName[]): Promise<MutantReport> {
@@ -39,17 +45,24 @@ async function findHere(mutation: Mutation, plans: readonly PlanName[]): Promise
   return { plan: undefined, message: '' };
 }
 
-function findInSource(order: MutantOrder, maxMs: number | undefined): Promise<MutantReport> {
+function findInSource(order: MutantOrder): Promise<MutantReport> {
   return new Promise((resolve, reject) => {
     const mutant = fork(join(import.meta.dirname, 'mutant.ts'), { execArgv: [] });
-    // Some planted bugs cause an endless loop in which virtual time does not advance.
-    const timer = maxMs === undefined ? undefined : setTimeout(() => mutant.kill('SIGKILL'), maxMs);
-    mutant.once('message', (report) => {
-      clearTimeout(timer);
-      resolve(report as MutantReport);
+    let passed = 0;
+    const watchdog = setTimeout(() => mutant.kill('SIGKILL'), PLAN_TIMEOUT_MS);
+    mutant.on('message', (message: MutantMessage) => {
+      if (message === 'passed') {
+        passed++;
+        watchdog.refresh();
+        return;
+      }
+      resolve(message);
       mutant.disconnect();
     });
-    mutant.once('exit', (code) => reject(new Error(`the process with "${order.name}" ended with ${code}`)));
+    mutant.once('exit', (code, signal) => {
+      clearTimeout(watchdog);
+      reject(new Error(`the process with "${order.name}" ended with ${signal ?? code} in plan ${order.plans[passed]}`));
+    });
     mutant.send(order);
   });
 }

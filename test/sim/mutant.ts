@@ -17,6 +17,9 @@ export interface MutantReport {
   readonly message: string;
 }
 
+/** A mutant sends `passed` after each plan without a violation, and its report last. */
+export type MutantMessage = 'passed' | MutantReport;
+
 // Most of a mutant's time goes into loading the sources. The cache is keyed by their content.
 enableCompileCache();
 
@@ -46,6 +49,7 @@ async function run({ name, plans }: MutantOrder): Promise<MutantReport> {
   for (const plan of plans) {
     const { violation } = await runPlan(planOf(plan));
     if (violation !== undefined) return { plan, message: violation.message };
+    process.send?.('passed' satisfies MutantMessage);
   }
   return { plan: undefined, message: '' };
 }

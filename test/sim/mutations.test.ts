@@ -7,17 +7,19 @@ import { shrink } from './shrink.ts';
 
 /** A planted bug that takes more seeds than this counts as not found. */
 const SEEDS_MAX = 300;
-const SEARCH_MS = 110_000;
+/** Enough for all of those seeds on a slow, loaded machine. */
+const SEARCH_TIMEOUT_MS = 20 * 60_000;
 
 describe('the simulator detects the planted bug', () => {
   test.each(ALL_MUTATIONS.map((mutation) => [mutation.name, mutation] as const))(
     '%s',
-    { timeout: 120_000 },
+    { timeout: SEARCH_TIMEOUT_MS },
     async (name, mutation) => {
       const first = foundBy()[name] ?? 1;
       const plans = [first, ...Array.from({ length: SEEDS_MAX }, (_, at) => at + 1)];
-      const { plan } = await findMutation(mutation, plans, SEARCH_MS);
+      const { plan } = await findMutation(mutation, plans);
       expect(plan).toBeDefined();
+      if (plan !== first) console.log(`plan ${first} no longer finds "${name}"; run: npm run sim -- --mutations`);
     },
   );
 });
