@@ -1,15 +1,17 @@
 /**
  * `npm run release [-- <processor> ...]`: an archive for each processor, x64 and arm64 if none is named, in dist/. It holds the program,
- * Node and LMDB: unpacked anywhere, `./quorate` runs, with nothing else installed.
+ * Node and LMDB: unpacked anywhere, `./quorate` runs, with nothing else installed. dist/SHA256SUMS lists the archives of this run.
  */
 import { spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { launcherScript } from './build/launcher.ts';
 import { ARCHIVE_DOCUMENTS, copyFile, copyProgram, REPO } from './release/program-files.ts';
 
 const PROCESSORS = ['x64', 'arm64'];
+const CHECKSUMS = join(REPO, 'dist/SHA256SUMS');
 
 const { version } = JSON.parse(readFileSync(join(REPO, 'package.json'), 'utf8')) as { version: string };
 const wanted = process.argv.slice(2);
@@ -18,14 +20,18 @@ if (unknown !== undefined) throw new Error(`${unknown}: there are ${PROCESSORS.j
 
 run(process.execPath, [join(REPO, 'scripts/gen-version.ts'), '--check'], REPO);
 run(process.execPath, [join(REPO, 'scripts/build.ts')], REPO);
+// A failed run must not leave the checksums of archives that it has replaced.
+rmSync(CHECKSUMS, { force: true });
 const work = mkdtempSync(join(tmpdir(), 'quorate-release-'));
 try {
-  for (const arch of wanted.length > 0 ? wanted : PROCESSORS) makeArchive(arch);
+  const archives = (wanted.length > 0 ? wanted : PROCESSORS).map(makeArchive);
+  writeFileSync(CHECKSUMS, archives.map(checksumLine).join(''));
 } finally {
   rmSync(work, { recursive: true, force: true });
 }
 
-function makeArchive(arch: string): void {
+/** Returns the archive's path. */
+function makeArchive(arch: string): string {
   const name = `quorate-${version}-linux-${arch}`;
   const dir = join(work, name);
   const lib = join(dir, 'lib');
@@ -39,6 +45,12 @@ function makeArchive(arch: string): void {
   const archive = join(REPO, 'dist', `${name}.tar.gz`);
   run('tar', ['--owner=0', '--group=0', '--numeric-owner', '--sort=name', '-czf', archive, name], work);
   process.stdout.write(`${archive}\n`);
+  return archive;
+}
+
+/** The format of `sha256sum`. The name has no folder, so the check works wherever the files are copied. */
+function checksumLine(path: string): string {
+  return `${createHash('sha256').update(readFileSync(path)).digest('hex')}  ${basename(path)}\n`;
 }
 
 /** Installs the runtime packages from the lock file, and the pinned Node, for any architecture. */

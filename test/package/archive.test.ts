@@ -3,7 +3,7 @@
  * qemu-user. Each is killed and restarted. Only `npm run package:test` runs these tests.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -44,6 +44,17 @@ describe.skipIf(!isWanted)('the release archive', { timeout: TIMEOUT_MS }, () =>
   }, TIMEOUT_MS);
 
   afterAll(() => rmSync(work, { recursive: true, force: true }));
+
+  test('has a checksum file that `sha256sum -c` accepts for a copy, until that copy changes', async () => {
+    const cwd = mkdtempSync(join(work, 'download-'));
+    const archives = processors.map((arch) => `quorate-${version}-linux-${arch}.tar.gz`);
+    for (const file of [...archives, 'SHA256SUMS']) copyFileSync(join(REPO, 'dist', file), join(cwd, file));
+    const check = () => run('sha256sum', ['--strict', '-c', 'SHA256SUMS'], { cwd, env: { ...process.env, LC_ALL: 'C' } });
+    expect((await check()).stdout).toBe(archives.map((file) => `${file}: OK\n`).join(''));
+
+    appendFileSync(join(cwd, archives[0]!), 'x');
+    await expect(check()).rejects.toThrow('1 computed checksum did NOT match');
+  });
 
   test('contains the README that the systemd unit refers to', () => {
     const readme = readFileSync(join(work, `quorate-${version}-linux-${process.arch}/README.md`), 'utf8');

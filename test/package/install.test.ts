@@ -1,6 +1,7 @@
 /**
  * Installs the packed package into empty directories with each package manager on each maintained Node version. It then
- * runs the installed command with etcdctl as its client, and an example from docs/embedding.md.
+ * runs the installed command with etcdctl as its client, and an example from docs/embedding.md. A global
+ * installation, and one from a git URL, also set up a cluster with `quorate init`.
  *
  * The package managers and Node versions come from the registry, so only `npm run package:test` runs these tests.
  */
@@ -129,12 +130,19 @@ describe.skipIf(!isWanted)('the npm package', { timeout: INSTALL_MS }, () => {
     await expect(run('node', [npm, 'run', 'compliance'], clone, env)).rejects.toThrow('scripts/kind-up');
   });
 
-  test('installs from a git URL with npm 12, and serves requests', async () => {
+  test('installs globally with npm 12, and `init` sets up a cluster that serves', async () => {
+    const dir = mkdtempSync(join(work, 'user-'));
+    await manage('npm', ['install', '--global', `--prefix=${dir}`, tarball], dir, 24);
+    await expectInitWorks(join(dir, 'bin/quorate'), dir, environment(24));
+  });
+
+  test('installs from a git URL with npm 12, serves requests, and `init` sets up a cluster', async () => {
     const dir = mkdtempSync(join(work, 'user-'));
     writeFileSync(join(dir, 'package.json'), '{ "name": "user", "private": true }');
     await manage('npm', ['install', '--allow-git=all', `git+file://${REPO}`], dir, 24);
-    const command = [join(dir, 'node_modules/.bin/quorate')];
-    await expect(serves(command, dir, environment(24))).resolves.toBeUndefined();
+    const program = join(dir, 'node_modules/.bin/quorate');
+    await serves([program], dir, environment(24));
+    await expectInitWorks(program, dir, environment(24));
   });
 
   test('reports the required Node version when run on an older one', async () => {
@@ -159,21 +167,50 @@ async function serves(command: readonly string[], dir: string, env: NodeJS.Proce
     `--initial-cluster=default=${peerUrl}`,
   ];
   const [file = '', ...args] = command;
-  const server = spawn(file, [...args, ...flags], {
-    cwd: dir,
-    env,
-    stdio: ['ignore', 'ignore', 'pipe'],
-    detached: true,
-  });
-  const ended = new Promise((resolve) => server.once('close', resolve));
-  try {
-    await ready(server);
+  await whileServing([...command, ...flags], dir, env, async () => {
     const etcdctl = (...words: string[]) => run(etcdToolPath('etcdctl'), [`--endpoints=${url}`, ...words], dir, env);
     expect((await etcdctl('put', 'greeting', 'hello')).stdout).toBe('OK\n');
     expect((await etcdctl('get', 'greeting')).stdout).toBe('greeting\nhello\n');
     const doctor = spawnSync(file, [...args, 'doctor', `--endpoints=${url}`], { cwd: dir, env, encoding: 'utf8' });
     expect(doctor.stdout, doctor.stderr).toMatch(/^WARNING +backup/m);
     expect(doctor.status, doctor.stdout).toBe(2);
+  });
+}
+
+/** Starts the member with the command that `init` prints. `--dir` keeps `init` away from /etc and systemd, also as root. */
+async function expectInitWorks(program: string, dir: string, env: NodeJS.ProcessEnv): Promise<void> {
+  const folder = join(dir, 'cluster');
+  const port = await freePort();
+  const init = ['init', `--dir=${folder}`, '--name=q1', '--address=127.0.0.1', `--port=${port}`];
+  const { stderr } = await run(program, init, dir, env);
+  const start = /Start the member, unless it runs: (.+)/.exec(stderr)?.[1] ?? expect.fail(stderr);
+  await whileServing(['sh', '-c', start], dir, env, async () => {
+    const connection = [
+      `--endpoints=https://127.0.0.1:${port}`,
+      '--cacert=pki/ca.crt',
+      '--cert=pki/client.crt',
+      '--key=pki/client.key',
+      '--command-timeout=60s',
+      '--dial-timeout=60s',
+    ];
+    const put = await run(etcdToolPath('etcdctl'), [...connection, 'put', 'greeting', 'hello'], folder, env);
+    expect(put.stdout).toBe('OK\n');
+    const members = await run(program, ['members', `--dir=${folder}`, '--command-timeout=60s'], dir, env);
+    expect(members.stdout).toMatch(/^q1 .* leader +ok /m);
+  });
+}
+
+async function whileServing(
+  [file = '', ...args]: readonly string[],
+  cwd: string,
+  env: NodeJS.ProcessEnv,
+  body: () => Promise<void>,
+): Promise<void> {
+  const server = spawn(file, args, { cwd, env, stdio: ['ignore', 'ignore', 'pipe'], detached: true });
+  const ended = new Promise((resolve) => server.once('close', resolve));
+  try {
+    await ready(server);
+    await body();
   } finally {
     // The server may be a child of the package manager, so signal the entire process group.
     if (server.pid !== undefined && server.exitCode === null) process.kill(-server.pid, 'SIGTERM');
@@ -198,7 +235,7 @@ async function run(
   args: readonly string[],
   cwd: string,
   env: NodeJS.ProcessEnv,
-): Promise<{ stdout: string }> {
+): Promise<{ stdout: string; stderr: string }> {
   try {
     return await promisify(execFile)(file, args, { cwd, env, maxBuffer: 64 * 1024 * 1024 });
   } catch (error) {
