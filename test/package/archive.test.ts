@@ -49,7 +49,8 @@ describe.skipIf(!isWanted)('the release archive', { timeout: TIMEOUT_MS }, () =>
     const cwd = mkdtempSync(join(work, 'download-'));
     const archives = processors.map((arch) => `quorate-${version}-linux-${arch}.tar.gz`);
     for (const file of [...archives, 'SHA256SUMS']) copyFileSync(join(REPO, 'dist', file), join(cwd, file));
-    const check = () => run('sha256sum', ['--strict', '-c', 'SHA256SUMS'], { cwd, env: { ...process.env, LC_ALL: 'C' } });
+    const check = () =>
+      run('sha256sum', ['--strict', '-c', 'SHA256SUMS'], { cwd, env: { ...process.env, LC_ALL: 'C' } });
     expect((await check()).stdout).toBe(archives.map((file) => `${file}: OK\n`).join(''));
 
     appendFileSync(join(cwd, archives[0]!), 'x');
