@@ -9,6 +9,7 @@ import { dirname, join } from 'node:path';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { HardState } from '#core/gen/raftpb.ts';
+import type { Member } from '#core/membership/member.ts';
 import { createEtcdMetrics } from '#adapters/observability/etcd-metrics.ts';
 import type { RootLogger } from '#adapters/observability/logger.ts';
 import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
@@ -59,6 +60,10 @@ export const directoryAccess: DirectoryAccess = {
 
 export function withOfflineStore<T>(directory: OfflineDirectory, read: (store: MvccStore) => Promise<T>): Promise<T> {
   return withOfflineMember(directory, ({ state }) => read(state.store));
+}
+
+export function readMembers(directory: OfflineDirectory): Promise<readonly Member[]> {
+  return withOfflineMember(directory, ({ state }) => Promise.resolve(state.cluster.members()));
 }
 
 /** Creates the data directory of a new cluster with one member, as a first start would. */

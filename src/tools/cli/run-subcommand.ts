@@ -54,7 +54,10 @@ export async function runSubcommand(
     });
   } catch (error) {
     // yargs quotes the arguments that it rejects.
-    output.error(`Error: ${redactUrlsIn(messageOf(error))}`);
+    const message = redactUrlsIn(messageOf(error));
+    const format = line.flags.findLast(({ name }) => name === 'write-out')?.words[1];
+    if (format === 'json' && CLUSTER_COMMANDS.includes(argv[0] ?? '')) output.out(JSON.stringify({ error: message }));
+    output.error(`Error: ${message}`);
     return 1;
   }
   return exitCode;

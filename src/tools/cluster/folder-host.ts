@@ -14,6 +14,11 @@ const EXIT_WAIT_MS = 15_000;
 export function folderHost(dir: string, program: readonly string[], report: Reporter): Host {
   const layout = layoutOf(dir, join(dir, 'data'));
   const commandOf = (...words: string[]): string => [...program, ...words].map(shellWord).join(' ');
+  const start = (): void => {
+    const variables = existsSync(layout.environmentFile) ? `set -a; . ${shellWord(layout.environmentFile)}; ` : '';
+    report.note(`Start the member, unless it runs: ${variables}${commandOf(`--config-file=${layout.configFile}`)}`);
+  };
+  const stop = (dataDir: string): Promise<void> => awaitExit(dataDir, report);
   return {
     layout,
     program,
@@ -26,11 +31,10 @@ export function folderHost(dir: string, program: readonly string[], report: Repo
       report.note(
         `No timer renews the certificates. Run daily: ${commandOf('certs', 'renew', '--if-due', '--dir', dir)}`,
       ),
-    start: () => {
-      const variables = existsSync(layout.environmentFile) ? `set -a; . ${shellWord(layout.environmentFile)}; ` : '';
-      report.note(`Start the member, unless it runs: ${variables}${commandOf(`--config-file=${layout.configFile}`)}`);
-    },
-    stop: (dataDir) => awaitExit(dataDir, report),
+    start,
+    stop,
+    pause: stop,
+    resume: start,
     isFailing: () => false,
     isClockSynchronized: () => undefined,
   };

@@ -43,6 +43,9 @@ export interface Host {
   start(): void;
   /** Stops the member, and keeps it from starting at boot. */
   stop(dataDir: string): Promise<void>;
+  /** Stops the running member until `resume`. Whether it starts at boot stays as it is. */
+  pause(dataDir: string): Promise<void>;
+  resume(): void;
   /** Whether the member has exited repeatedly since `start`. */
   isFailing(): boolean;
   /** undefined if that is unknown. */

@@ -4,10 +4,9 @@
  * The command bootstraps the data directory itself, once. The server never runs with `initial-cluster-state: new`.
  */
 import { randomUUID } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { redactUrl } from '#core/base/redact-url.ts';
 import { listWithin } from '#member/restore/list-within.ts';
-import { hasData, rename } from './files.ts';
+import { hasData } from './files.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { checkDiskSpace, checkPorts } from './preflight.ts';
 import { readRecord, writeRecord } from './record.ts';
@@ -21,14 +20,23 @@ const LIST_TIMEOUT_MS = 60_000;
 export type Bootstrap = (dataDir: string, name: string, peerUrl: string, token: string) => Promise<void>;
 
 export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
-  const { context, machine, dataDir, stagedDir } = setup;
+  const { context, machine, dataDir } = setup;
   const { host } = context;
-  const isBootstrapped = checkMachine(setup);
-  if (!isBootstrapped) {
-    await checkPorts(context, machine);
-    checkDiskSpace(dataDir, 0);
+  const start: Step = {
+    name: 'Start the member',
+    run: async () => {
+      writeRecord(host.layout, { operation: 'init', isBootstrapped: true });
+      host.start();
+      if (host.isManaged) await setup.awaitServing();
+    },
+  };
+  if (checkMachine(setup)) {
+    const intent = `The cluster exists already. ${host.layout.configFile} stays as it is, whatever the options.`;
+    return runSteps(context, intent, [start]);
   }
-  const preparation: Step[] = [
+  await checkPorts(context, machine);
+  checkDiskSpace(dataDir, 0);
+  return runSteps(context, `Creating a cluster with the member ${machine.name} at ${clientUrlOf(machine)}.`, [
     ...setup.backupSteps().map((step) => ({ ...step, run: () => checkNewBackup(setup, step) })),
     setup.certificatesStep(),
     {
@@ -40,39 +48,29 @@ export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
     },
     {
       name: 'Create the data directory',
-      run: async () => {
-        await setup.stage(() => bootstrap(stagedDir, machine.name, peerUrlOf(machine), randomUUID()));
-        writeRecord(host.layout, { operation: 'init', isBootstrapped: true });
-      },
+      run: () =>
+        setup.withStaging(async (staging) => {
+          await bootstrap(staging.dir, machine.name, peerUrlOf(machine), randomUUID());
+          staging.install();
+        }),
     },
-  ];
-  const start: Step = {
-    name: 'Start the member',
-    run: async () => {
-      if (!hasData(dataDir)) rename(stagedDir, dataDir);
-      host.start();
-      if (host.isManaged) await setup.awaitServing();
-    },
-  };
-  const intent = isBootstrapped
-    ? `The cluster exists already. ${host.layout.configFile} stays as it is, whatever the options.`
-    : `Creating a cluster with the member ${machine.name} at ${clientUrlOf(machine)}.`;
-  await runSteps(context, intent, isBootstrapped ? [start] : [...preparation, start]);
+    start,
+  ]);
 }
 
 /** Returns whether an earlier run has created the cluster. */
-function checkMachine({ context, machine, installed, dataDir, stagedDir }: Setup): boolean {
+function checkMachine({ context, machine, installed, dataDir }: Setup): boolean {
   const { layout } = context.host;
   const record = readRecord(layout);
-  if (record?.operation === 'init' && record.isBootstrapped === true) {
-    if (!hasData(dataDir) && !existsSync(stagedDir)) {
-      throw new Error(
-        `the cluster that was created here has lost ${dataDir}: ` +
-          'use `quorate join --replace` if it still serves, and otherwise `quorate recover`',
-      );
-    }
-    if (installed?.machine.name === machine.name && installed.peerUrl === peerUrlOf(machine)) return true;
-  } else if (!hasData(dataDir) && (installed === undefined || record?.operation === 'init')) return false;
+  const hasBegun = record?.operation === 'init';
+  if (hasData(dataDir)) {
+    if (hasBegun && installed?.machine.name === machine.name && installed.peerUrl === peerUrlOf(machine)) return true;
+  } else if (hasBegun && record.isBootstrapped === true) {
+    throw new Error(
+      `the cluster that was created here has lost ${dataDir}: ` +
+        'use `quorate join --replace` if it still serves, and otherwise `quorate recover`',
+    );
+  } else if (hasBegun || installed === undefined) return false;
   throw new Error(
     `this machine already has another member: to begin a new cluster, stop it and move ${layout.configDir} and ${dataDir} away`,
   );

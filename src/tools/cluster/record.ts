@@ -5,7 +5,7 @@ import type { ListedMember } from './view.ts';
 
 export interface InitRecord {
   readonly operation: 'init';
-  /** The cluster's data directory is complete. Another one is never created. */
+  /** The member may have served. Another data directory is never created. */
   readonly isBootstrapped?: boolean;
 }
 
@@ -29,6 +29,8 @@ export interface LeaveRecord {
 
 export interface RecoverRecord {
   readonly operation: 'recover';
+  /** The arguments that chose the state. Only a run with the same ones completes this recovery. */
+  readonly choice: string;
   /** The state in the new data directory, and the voters of its old cluster. */
   readonly source: string;
   readonly revision: number;
@@ -38,7 +40,14 @@ export interface RecoverRecord {
   readonly isDone?: boolean;
 }
 
-export type OperationRecord = (InitRecord | JoinRecord | LeaveRecord | RecoverRecord) & {
+/** Of a member that was set up by hand. */
+export interface BlankRecord {
+  readonly operation?: undefined;
+}
+
+export type OperationRecord = (InitRecord | JoinRecord | LeaveRecord | RecoverRecord | BlankRecord) & {
+  /** `recover` has stopped the member, which listed these voters, and has yet to start it again. */
+  readonly paused?: readonly ListedMember[] | undefined;
   /** The voters' client URLs, for commands that run while this machine's member is down. */
   readonly endpoints?: readonly string[];
 };

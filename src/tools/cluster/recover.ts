@@ -1,21 +1,23 @@
 /**
  * `recover`: starts a cluster of one member from the newest surviving state, under a new identity and a raised revision.
  *
- * The new data directory is built beside the old one. Until the old one is set aside, a second run decides everything
- * anew, because the old cluster may have served in between.
+ * The new data directory is built beside the old one. Until it is in place, a second run decides everything anew,
+ * because the old cluster may have served in between.
  */
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
+import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
-import { asidePath, hasData, rename, treeBytes } from './files.ts';
+import { asidePath, hasData, treeBytes } from './files.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { requireNoQuorum } from './own-member.ts';
 import { acceptsConnections, checkDiskSpace, checkPorts } from './preflight.ts';
 import { readRecord, writeRecord, type RecoverRecord } from './record.ts';
-import { BACKUP, chooseCandidate, recoveryObstacles, type Candidate, type Survey } from './recovery-plan.ts';
+import { BACKUP, chooseCandidate, maybeNewer, recoveryObstacles, type Candidate, type Survey } from './recovery-plan.ts';
 import type { Setup } from './setup.ts';
+import type { Staging } from './staging.ts';
 import { Refusal, runSteps, type Step } from './steps.ts';
-import { labelOf, type ListedMember } from './view.ts';
+import { labelOf, votersOf, type ListedMember } from './view.ts';
 
 export interface NewIdentity {
   readonly dataDir: string;
@@ -37,12 +39,16 @@ export interface Survivors {
   restore(candidate: Candidate, identity: NewIdentity): Promise<Restored>;
   /** Restores into a temporary directory. */
   rehearse(candidate: Candidate): Promise<Restored>;
+  /** For the backup, those of its latest generation. */
+  votersOf(source: string): Promise<readonly ListedMember[]>;
 }
 
 export interface RecoveryRequest {
   readonly survivors: Survivors;
   /** The source to use, in place of the newest. */
   readonly from: string | undefined;
+  /** Differs if the arguments could lead to another state. */
+  readonly choice: string;
   readonly gone: readonly string[];
   /** Of the old cluster. */
   readonly endpoints: readonly string[];
@@ -61,40 +67,54 @@ export interface Recovered {
   readonly gone: readonly string[];
 }
 
+const START = 'Start the member';
 const CHOOSE = 'cannot tell which state is the newest: choose one with --from';
 
 /** Changes nothing, but stops this machine's member while it reads the directory. */
 export function planRecovery(setup: Setup, request: RecoveryRequest): Promise<RecoveryPlan> {
   return whileStopped(setup, request, async (listed) => {
-    const chosen = await choose(request);
+    const { chosen, laterVoters } = await choose(setup, request);
     if (chosen === undefined) return { chosen, obstacles: [CHOOSE] };
-    const { revision, voters } = await request.survivors.rehearse(chosen);
+    const restored = await request.survivors.rehearse(chosen);
+    const voters = [...restored.voters, ...laterVoters, ...listed];
+    warnOfUnlisted(setup, voters, request);
     return {
-      chosen: { ...chosen, revision },
-      obstacles: await obstaclesOf(setup, [...voters, ...listed], request.gone),
+      chosen: { ...chosen, revision: restored.revision },
+      obstacles: await obstaclesOf(setup, voters, request.gone),
     };
   });
 }
 
 export async function recover(setup: Setup, request: RecoveryRequest): Promise<Recovered> {
-  const unfinished = await unfinishedRecovery(setup);
-  if (unfinished !== undefined) {
-    if (!hasData(setup.dataDir)) await requireGone(setup, unfinished.voters, request.gone);
-    await runSteps(setup.context, `Completing the recovery from ${unfinished.source}.`, [
-      startStep(setup, () => unfinished),
-    ]);
+  const installed = await installedRecovery(setup, request);
+  if (installed !== undefined) {
+    const start = { name: START, run: () => startRecovered(setup, installed) };
+    await runSteps(setup.context, `Completing the recovery from ${installed.source}.`, [start]);
   }
   const { source, revision, voters } =
-    unfinished ?? (await whileStopped(setup, request, (listed) => recoverAnew(setup, request, listed)));
-  return { source, revision, gone: othersOf(setup, voters).map(labelOf) };
+    installed ??
+    (await whileStopped(setup, request, (listed) =>
+      setup.withStaging((staging) => recoverAnew(setup, request, listed, staging)),
+    ));
+  return { source, revision, gone: [...new Set(othersOf(setup, voters).map(labelOf))] };
 }
 
-/** The record of a run that was interrupted after it had set the old data aside. */
-async function unfinishedRecovery({ context, machine, dataDir, stagedDir }: Setup): Promise<RecoverRecord | undefined> {
+/** Where this machine's data is, if it has any. An interrupted run may have set it aside. */
+export function ownDirectory(setup: Setup): string | undefined {
+  return [setup.dataDir, unfinishedRecovery(setup)?.asideDir].find((dir) => dir !== undefined && hasData(dir));
+}
+
+function unfinishedRecovery({ context }: Setup): RecoverRecord | undefined {
   const record = readRecord(context.host.layout);
-  if (record?.operation !== 'recover' || record.isDone === true) return undefined;
+  return record?.operation === 'recover' && record.isDone !== true ? record : undefined;
+}
+
+/** The record of the same recovery, if that was interrupted with its new data in place. */
+async function installedRecovery(setup: Setup, { choice }: RecoveryRequest): Promise<RecoverRecord | undefined> {
+  const { context, machine, dataDir } = setup;
+  const record = unfinishedRecovery(setup);
+  if (record?.choice !== choice || !hasData(dataDir)) return undefined;
   if (record.asideDir !== undefined && !existsSync(record.asideDir)) return undefined;
-  if (!hasData(dataDir)) return existsSync(stagedDir) ? record : undefined;
   // If others have joined since, that recovery has succeeded, and this is a new one.
   const view = await context
     .connect()
@@ -103,49 +123,47 @@ async function unfinishedRecovery({ context, machine, dataDir, stagedDir }: Setu
   return view !== undefined && view.members.length > 1 ? undefined : record;
 }
 
-function startStep(setup: Setup, record: () => RecoverRecord): Step {
-  const { context, machine, dataDir, stagedDir } = setup;
-  const run = async (): Promise<void> => {
-    if (!hasData(dataDir)) rename(stagedDir, dataDir);
-    context.host.start();
-    try {
-      if (context.host.isManaged) await setup.awaitServing();
-    } finally {
-      // Also after a failure, so that the next run may choose another state.
-      writeRecord(context.host.layout, { ...record(), isDone: true, endpoints: [clientUrlOf(machine)] });
-    }
-  };
-  return { name: 'Start the member', run };
+async function startRecovered(setup: Setup, record: RecoverRecord): Promise<void> {
+  const { host } = setup.context;
+  host.start();
+  try {
+    if (host.isManaged) await setup.awaitServing();
+  } finally {
+    // Also after a failure, so that the next run decides anew.
+    writeRecord(host.layout, { ...record, isDone: true, paused: undefined, endpoints: [clientUrlOf(setup.machine)] });
+  }
 }
 
 async function recoverAnew(
   setup: Setup,
   request: RecoveryRequest,
   listed: readonly ListedMember[],
+  staging: Staging,
 ): Promise<RecoverRecord> {
-  const { context, machine, dataDir, stagedDir } = setup;
+  const { context, machine, dataDir } = setup;
+  const { layout } = context.host;
   await requireGone(setup, listed, request.gone);
   await checkPorts(context, machine);
-  const chosen = await choose(request);
+  const { chosen, laterVoters } = await choose(setup, request);
   if (chosen === undefined) throw new Refusal(CHOOSE);
-  checkDiskSpace(dataDir, chosen.source === BACKUP ? 0 : treeBytes(chosen.source));
-  const identity = { dataDir: stagedDir, name: machine.name, peerUrl: peerUrlOf(machine), token: randomUUID() };
-  let record: RecoverRecord = { operation: 'recover', source: chosen.source, revision: 0, voters: [] };
+  const { source } = chosen;
+  checkDiskSpace(dataDir, source === BACKUP ? 0 : treeBytes(source));
+  const identity = { dataDir: staging.dir, name: machine.name, peerUrl: peerUrlOf(machine), token: randomUUID() };
+  let record: RecoverRecord = { operation: 'recover', choice: request.choice, source, revision: 0, voters: [] };
   const restore = async (): Promise<void> => {
-    // A second run would otherwise take the new directory for that of an earlier, interrupted recovery.
-    const earlier = readRecord(context.host.layout);
-    if (earlier?.operation === 'recover') writeRecord(context.host.layout, { ...earlier, isDone: true });
-    const { revision, voters } = await setup.stage(() => request.survivors.restore(chosen, identity));
+    const { revision, voters } = await request.survivors.restore(chosen, identity);
     if (request.from === undefined && revision < (chosen.revision ?? 0))
-      throw new Refusal(`${chosen.source} restores only revision ${revision}: choose a state with --from`);
-    record = { ...record, revision, voters: [...voters, ...listed] };
+      throw new Refusal(`${source} restores only revision ${revision}: choose a state with --from`);
+    record = { ...record, revision, voters: [...voters, ...laterVoters, ...listed] };
+    warnOfUnlisted(setup, record.voters, request);
     await requireGone(setup, record.voters, request.gone);
   };
   const replaceData = async (): Promise<void> => {
     setup.writeConfiguration([]);
-    record = { ...record, asideDir: hasData(dataDir) ? asidePath(dataDir) : undefined };
-    writeRecord(context.host.layout, record);
+    record = { ...record, asideDir: hasData(dataDir) ? asidePath(dataDir) : ownDirectory(setup) };
+    writeRecord(layout, { ...record, endpoints: request.endpoints });
     await setup.setDataAside(record.asideDir);
+    staging.install();
   };
   // The backup may be down for the same cause as the cluster, which must not prevent the recovery.
   const warnOnly = (step: Step): Step => ({
@@ -155,25 +173,47 @@ async function recoverAnew(
         .then(() => step.run())
         .catch((error: unknown) => context.report.warn(messageOf(error))),
   });
-  await runSteps(context, `Recovering from ${chosen.source} as a new cluster with the member ${machine.name}.`, [
+  await runSteps(context, `Recovering from ${source} as a new cluster with the member ${machine.name}.`, [
     ...setup.backupSteps().map(warnOnly),
     { name: 'Restore into a new directory', run: restore },
     setup.certificatesStep(),
     { name: 'Write the configuration, and set the old data aside', run: replaceData },
-    startStep(setup, () => record),
+    { name: START, run: () => startRecovered(setup, record) },
   ]);
   return record;
 }
 
-async function choose(request: RecoveryRequest): Promise<Candidate | undefined> {
+/** `laterVoters` are those of the states that may be newer than the chosen one, which lacks a voter that joined later. */
+async function choose(
+  { context }: Setup,
+  request: RecoveryRequest,
+): Promise<{ chosen: Candidate | undefined; laterVoters: ListedMember[] }> {
   const survey = await request.survivors.survey();
   request.onSurvey(survey);
-  return chooseCandidate(survey, request.from);
+  const chosen = chooseCandidate(survey, request.from);
+  const laterVoters: ListedMember[] = [];
+  for (const source of chosen === undefined ? [] : maybeNewer(survey, chosen)) {
+    try {
+      laterVoters.push(...(await request.survivors.votersOf(source)));
+    } catch (error) {
+      context.report.warn(`${source} may list further voters, which must be off too: ${messageOf(error)}`);
+    }
+  }
+  return { chosen, laterVoters };
+}
+
+/** Such an endpoint may be that of a member that has left, or of a load balancer, so it is no obstacle. */
+function warnOfUnlisted(setup: Setup, voters: readonly ListedMember[], { endpoints }: RecoveryRequest): void {
+  const { context, machine, installed } = setup;
+  const known = [clientUrlOf(machine), installed?.clientUrl, ...voters.flatMap(({ clientUrls }) => clientUrls)];
+  const unlisted = endpoints.filter((url) => !known.includes(url)).map(safeText);
+  if (unlisted.length > 0)
+    context.report.warn(`no state lists a voter at ${unlisted.join(', ')}: if one joined later, it must be off too`);
 }
 
 /**
  * Refuses while the old cluster has a quorum. Otherwise stops this machine's member for `body`, which gets the voters
- * that a running member lists, and leaves it running afterwards if it ran before.
+ * that a running member lists. A member that this or an interrupted run has stopped is started again.
  */
 async function whileStopped<T>(
   setup: Setup,
@@ -181,24 +221,38 @@ async function whileStopped<T>(
   body: (listed: readonly ListedMember[]) => Promise<T>,
 ): Promise<T> {
   const { context, installed, dataDir } = setup;
-  const api = context.connect(await setup.temporaryCredentials());
-  const views = await Promise.all(endpoints.map((url) => api.observe([url]).catch(() => undefined)));
-  const serving = views.find((view) => view?.hasQuorum);
-  if (serving !== undefined)
-    throw new Refusal(
-      `cluster ${serving.clusterId} serves with a quorum: use \`quorate join\`, with --replace for a lost member`,
-    );
-  const view = views.find((each) => each !== undefined);
-  const wasRunning =
-    installed !== undefined &&
-    (await requireNoQuorum(context, installed, 'check `quorate members` and `quorate certs`'));
-  if (wasRunning) context.report.say("Stopping this machine's member, which has no quorum, to read its directory.");
-  if (wasRunning) await context.host.stop(dataDir);
+  const { host, report } = context;
   try {
-    return await body(view?.members.filter(({ isLearner }) => !isLearner) ?? []);
+    const api = context.connect(await setup.temporaryCredentials());
+    const views = await Promise.all(endpoints.map((url) => api.observe([url]).catch(() => undefined)));
+    const serving = views.find((view) => view?.hasQuorum);
+    if (serving !== undefined)
+      throw new Refusal(
+        `cluster ${serving.clusterId} serves with a quorum: use \`quorate join\`, with --replace for a lost member`,
+      );
+    const record = readRecord(host.layout);
+    const listed = [
+      ...(record?.paused ?? []),
+      ...(ownDirectory(setup) === dataDir ? [] : (unfinishedRecovery(setup)?.voters ?? [])),
+      ...views.flatMap((view) => (view === undefined ? [] : votersOf(view).map(listedOf))),
+    ];
+    if (installed && (await requireNoQuorum(context, installed, 'check `quorate members` and `quorate certs`'))) {
+      report.say("Stopping this machine's member, which has no quorum, to read its directory.");
+      writeRecord(host.layout, { ...record, paused: listed });
+      await host.pause(dataDir);
+    }
+    return await body(listed);
   } finally {
-    if (wasRunning && hasData(dataDir)) context.host.start();
+    const record = readRecord(host.layout);
+    if (record?.paused !== undefined) {
+      if (hasData(dataDir)) host.resume();
+      writeRecord(host.layout, { ...record, paused: undefined });
+    }
   }
+}
+
+function listedOf({ id, name, peerUrls, clientUrls, isLearner }: ListedMember): ListedMember {
+  return { id, name, peerUrls, clientUrls, isLearner };
 }
 
 /** Lists each voter once, and leaves out this machine's own. */

@@ -12,6 +12,8 @@ export interface Candidate {
   /** What it holds, or why it cannot be read. */
   readonly detail: string;
   readonly generation?: string | undefined;
+  /** The operator has named a generation, and the backup has a later one. */
+  readonly isSuperseded?: boolean | undefined;
 }
 
 export interface Survey {
@@ -26,6 +28,14 @@ export function chooseCandidate({ candidates, newest }: Survey, from: string | u
   if (from !== undefined && chosen?.revision === undefined)
     throw new Error(`cannot recover from ${from}: ${chosen?.detail ?? 'it is not among the surviving states'}`);
   return chosen;
+}
+
+/** The readable sources whose state may be newer than the chosen one. */
+export function maybeNewer({ candidates, newest }: Survey, chosen: Candidate): string[] {
+  return candidates
+    .filter(({ source, revision }) => revision !== undefined && source === (newest ?? source))
+    .filter(({ source, isSuperseded }) => source !== chosen.source || isSuperseded === true)
+    .map(({ source }) => source);
 }
 
 /** What a recovery from `candidate` would lose. Revisions are comparable only within one history. */
@@ -47,7 +57,7 @@ export interface OldVoter extends ListedMember {
  */
 export function recoveryObstacles(others: readonly OldVoter[], gone: readonly string[]): string[] {
   const unnamed = others.filter(({ id, name, responds }) => !responds && !gone.includes(name) && !gone.includes(id));
-  const responding = others.filter(({ responds }) => responds).map(labelOf);
+  const responding = [...new Set(others.filter(({ responds }) => responds).map(labelOf))];
   return [
     ...responding.map(
       (label) =>
@@ -56,7 +66,7 @@ export function recoveryObstacles(others: readonly OldVoter[], gone: readonly st
     ...(unnamed.length === 0
       ? []
       : [
-          `unreachable voters may only be cut off: make sure that they are off, and add --gone ${unnamed.map(labelOf).join()}`,
+          `unreachable voters may only be cut off: make sure that they are off, and add --gone ${[...new Set(unnamed.map(labelOf))].join()}`,
         ]),
   ];
 }

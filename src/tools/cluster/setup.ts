@@ -1,6 +1,6 @@
 /** Sets up a member's files and service. `init`, `join` and `recover` share these steps. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { DAY_MS } from '#core/base/human-duration.ts';
@@ -12,6 +12,7 @@ import * as files from './files.ts';
 import { pairOf, ROLES } from './host.ts';
 import { clientUrlOf, subjectOf, type Machine } from './machine.ts';
 import { backupUrlOf, environmentText, type ClusterSettings } from './settings.ts';
+import { withStaging, type Staging } from './staging.ts';
 import { observeQuorum, Refusal, retry, type Context, type Step } from './steps.ts';
 import type { ClusterView, Credentials, ListedMember } from './view.ts';
 
@@ -22,8 +23,6 @@ export class Setup {
   /** As found before the command. */
   readonly installed: Installed | undefined;
   readonly dataDir: string;
-  /** A new data directory is built here, and renamed once it is complete. */
-  readonly stagedDir: string;
   readonly #authority: Authority;
 
   /** Changes nothing. Throws if the settings are invalid, or would replace a key. */
@@ -33,10 +32,9 @@ export class Setup {
     this.settings = settings;
     this.installed = readInstalled(context.host.layout);
     this.dataDir = this.installed?.config.dataDir ?? context.host.layout.dataDir;
-    this.stagedDir = `${this.dataDir}.new`;
     this.#authority = new Authority(settings.caCertificates, settings.caKey);
     if (this.installed?.options['wal-dir'])
-      throw new Error('this command does not support a separate wal-dir: follow docs/operations.md');
+      throw new Error(`${context.host.layout.configFile} sets a separate wal-dir, which this command does not support: follow docs/operations.md`);
     context.host.checkPaths(this.#backupDir());
     this.#checkKeys();
     this.#checkClock();
@@ -81,14 +79,9 @@ export class Setup {
     this.context.report.note(`The old data is kept in ${path}`);
   }
 
-  /** Lets `build` create `stagedDir`, in place of what an interrupted run left there. */
-  async stage<T>(build: () => Promise<T>): Promise<T> {
-    const user = this.context.host.serviceUser();
-    files.makeDirectory(dirname(this.dataDir), 0o700, user);
-    rmSync(this.stagedDir, { recursive: true, force: true });
-    const result = await build();
-    files.handOver(this.stagedDir, user);
-    return result;
+  /** For a command that creates the data directory. */
+  withStaging<T>(body: (staging: Staging) => Promise<T>): Promise<T> {
+    return withStaging(this.dataDir, this.context.host.serviceUser(), body);
   }
 
   /** Resolves once this member serves. */

@@ -1,10 +1,11 @@
 /** A host with systemd, on which the command runs as root. The paths are those of deploy/systemd. */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { isAbsolute, join } from 'node:path';
 import { PUBLIC, replaceFile, writeFile } from './files.ts';
 import { layoutOf, type Host, type Owner } from './host.ts';
-import { MEMBER_UNIT, memberDropIn, RENEWAL_TIMER, renewalUnit, SERVICE_USER } from './units.ts';
+import { realPathOf } from './program.ts';
+import { isHiddenFromService, MEMBER_UNIT, memberDropIn, RENEWAL_TIMER, renewalUnit, SERVICE_USER } from './units.ts';
 
 const UNIT_DIR = '/etc/systemd/system';
 const UNIT = 'quorate.service';
@@ -12,8 +13,6 @@ const TIMER = 'quorate-certs.timer';
 /** A backup folder on a shared file system needs the same ID on every machine. */
 const SERVICE_UID = '2379';
 const RESTARTS_MAX = 3;
-/** The unit's ProtectHome and PrivateTmp hide these. */
-const HIDDEN = /^\/(?:root|home|run\/user|tmp|var\/tmp)(?:\/|$)/;
 
 export function hasSystemd(): boolean {
   return process.getuid?.() === 0 && existsSync('/run/systemd/system');
@@ -30,7 +29,8 @@ export function systemdHost(program: readonly string[]): Host {
     logHint: 'see `journalctl -u quorate`',
     serviceUser,
     checkPaths: (backupDir) => {
-      const hidden = [...program, backupDir ?? ''].find((path) => HIDDEN.test(path));
+      const paths = [...program, backupDir ?? ''].filter((word) => isAbsolute(word));
+      const hidden = [...paths, ...paths.map(realPathOf)].find(isHiddenFromService);
       if (hidden !== undefined)
         throw new Error(`the service cannot see ${hidden}: use a folder such as /opt/quorate or /mnt/backup/quorate`);
     },
@@ -59,6 +59,8 @@ export function systemdHost(program: readonly string[]): Host {
       if (attempt('systemctl', 'cat', UNIT) !== undefined) run('systemctl', 'disable', '--now', UNIT);
       return Promise.resolve();
     },
+    pause: () => Promise.resolve(void run('systemctl', 'stop', UNIT)),
+    resume: () => void run('systemctl', 'start', '--no-block', UNIT),
     isFailing: () => restarts() >= restartsAtStart + RESTARTS_MAX,
     isClockSynchronized: () => {
       const value = attempt('timedatectl', 'show', '--value', '--property=NTPSynchronized');

@@ -2,6 +2,11 @@
 
 export const SERVICE_USER = 'quorate';
 
+/** The effect of the unit's ProtectHome and PrivateTmp. */
+export function isHiddenFromService(path: string): boolean {
+  return /^\/(?:root|home|run\/user|tmp|var\/tmp)(?:\/|$)/.test(path);
+}
+
 /** deploy/systemd/quorate.service explains each line, and a test keeps the two equal. */
 export const MEMBER_UNIT = `[Unit]
 Description=quorate, an etcd v3 server

@@ -33,14 +33,15 @@ test('concurrent joins, expired certificates and a rotation of the CA', { timeou
 
   const ca = join(work, 'new-ca.pem');
   await q1.run('certs', 'new-ca', ca);
-  await q1.run('certs', 'rotate-ca', ca, '--phase', 'trust');
+  await q1.interrupted('certs', 'rotate-ca', ca, '--phase', 'trust');
   const early = ['certs', 'rotate-ca', ca, '--timeout', '1s', '--phase'];
   expect(await q1.refused(...early, 'sign')).toContain('completed --phase trust');
   await onEach('certs', 'rotate-ca', ca, '--phase', 'trust');
   await q1.interrupted('certs', 'rotate-ca', ca, '--phase', 'sign');
   expect(await q1.refused(...early, 'finish')).toContain('completed --phase sign');
   await Promise.all([q2, q3].map((machine) => machine.run('certs', 'rotate-ca', ca, '--phase', 'sign')));
-  await onEach('certs', 'rotate-ca', ca, '--phase', 'finish');
+  await q1.interrupted('certs', 'rotate-ca', ca, '--phase', 'finish');
+  await Promise.all([q2, q3].map((machine) => machine.run('certs', 'rotate-ca', ca, '--phase', 'finish')));
   expect(q3.read('pki/ca.crt')).toBe(certificatesIn(readFileSync(ca, 'utf8')).join(''));
   await q2.run('can-stop', '--wait');
 

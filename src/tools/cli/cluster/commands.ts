@@ -1,5 +1,6 @@
 /** The options of the commands that set up and maintain a cluster. Their code is loaded only when one of them runs. */
 import type { CommandModule, Options } from 'yargs';
+import { messageOf } from '#core/base/thrown.ts';
 import { COMMANDS } from '#adapters/config/commands.ts';
 import type { Context } from '../../cluster/steps.ts';
 import { guarded, text, type Args } from '../data/command-parts.ts';
@@ -138,9 +139,15 @@ export function clusterCommands(output: Output, _access: unknown, ended: (exitCo
     handler: async (args) => {
       let outcome: Outcome | undefined;
       const exitCode = await guarded(output, async () => {
-        const [{ withContext }, run] = await Promise.all([import('./context.ts'), load()]);
-        outcome = await withContext(args, output, (context) => run(context, args));
-        return text(args, 'write-out') === 'json' ? JSON.stringify(outcome.json) : outcome.lines.join('\n');
+        const isJson = text(args, 'write-out') === 'json';
+        try {
+          const [{ withContext }, run] = await Promise.all([import('./context.ts'), load()]);
+          outcome = await withContext(args, output, (context) => run(context, args));
+          return isJson ? JSON.stringify(outcome.json) : outcome.lines.join('\n');
+        } catch (error) {
+          if (isJson) output.out(JSON.stringify({ error: messageOf(error) }));
+          throw error;
+        }
       });
       ended(exitCode || (outcome?.exitCode ?? 0));
     },

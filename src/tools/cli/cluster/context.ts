@@ -1,8 +1,8 @@
 /** Turns a command's arguments into the host, the connection, the machine and the settings that it works with. */
 import { randomUUID } from 'node:crypto';
-import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { buffer as readStream } from 'node:stream/consumers';
 import { codeOf } from '#core/base/thrown.ts';
 import { parseOptions, readInstalled } from '../../cluster/config-file.ts';
@@ -11,6 +11,7 @@ import { folderHost } from '../../cluster/folder-host.ts';
 import { pairOf, type Host } from '../../cluster/host.ts';
 import { parseInvitation, type Invitation } from '../../cluster/invitation.ts';
 import type { MachineChoice } from '../../cluster/machine.ts';
+import { programOf } from '../../cluster/program.ts';
 import { readRecord } from '../../cluster/record.ts';
 import type { SettingsChoice } from '../../cluster/settings.ts';
 import type { Context, Reporter } from '../../cluster/steps.ts';
@@ -40,8 +41,8 @@ export async function withContext<T>(args: Args, output: Output, body: (context:
   const dir = optional(args, 'dir');
   const host =
     dir === undefined && hasSystemd()
-      ? systemdHost(program())
-      : folderHost(resolve(dir ?? join(homedir(), '.quorate')), program(), report);
+      ? systemdHost(programOf(process))
+      : folderHost(resolve(dir ?? join(homedir(), '.quorate')), programOf(process), report);
   let temporary: ReturnType<typeof temporaryDirectory> | undefined;
   // The connection layer takes files.
   const asFiles = ({ ca, cert, key }: Credentials): Partial<ConnectionSettings> => {
@@ -70,14 +71,6 @@ export async function locked<T>({ host }: Context, body: () => Promise<T>): Prom
   } finally {
     release();
   }
-}
-
-/** The launcher of the archive or of the npm package, which sets Node's options; or else Node itself. */
-function program(): string[] {
-  const script = realpathSync(process.argv[1] ?? '');
-  const archive = join(dirname(script), '../quorate');
-  if (dirname(process.execPath) === dirname(script) && existsSync(archive)) return [archive];
-  return [process.execPath, ...process.execArgv, script];
 }
 
 /** ETCDCTL_ variables are not read: they may be meant for another cluster than this machine's. */

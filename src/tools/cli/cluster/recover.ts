@@ -1,18 +1,23 @@
 /** Runs `recover`, and words its results. */
 import { resolve, sep } from 'node:path';
 import { readInstalled } from '../../cluster/config-file.ts';
-import { hasData } from '../../cluster/files.ts';
 import { clientUrlOf } from '../../cluster/machine.ts';
-import { planRecovery, recover, type RecoveryRequest } from '../../cluster/recover.ts';
+import { ownDirectory, planRecovery, recover, type RecoveryRequest } from '../../cluster/recover.ts';
 import { BACKUP, lossOf, type Survey } from '../../cluster/recovery-plan.ts';
 import { installedSettings, mergeSettings } from '../../cluster/settings.ts';
 import type { Setup } from '../../cluster/setup.ts';
+import { stagingPathOf } from '../../cluster/staging.ts';
 import type { Context } from '../../cluster/steps.ts';
 import { BadArguments, text, type Args } from '../data/command-parts.ts';
 import { columns } from './columns.ts';
 import { givenSettings, listOf, localEndpoints, locked, optional, readInvitation, type Outcome } from './context.ts';
 import { setupOf } from './membership.ts';
 import { StoredSurvivors } from './survivors.ts';
+
+interface Sources extends Pick<RecoveryRequest, 'from' | 'choice'> {
+  readonly dirs: readonly string[];
+  readonly generation: string | undefined;
+}
 
 export async function runRecover(context: Context, args: Args): Promise<Outcome> {
   const { host, report } = context;
@@ -25,24 +30,12 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     const setup = setupOf(context, args, {}, settings);
     // The S3 store reads the variables of this process.
     Object.assign(process.env, setup.settings.environment);
-    const generation = optional(args, 'generation');
-    const chosen = optional(args, 'from') ?? (generation === undefined ? undefined : BACKUP);
-    const from = chosen === undefined || chosen === BACKUP ? chosen : resolve(chosen);
-    if (generation !== undefined && from !== BACKUP) throw new BadArguments('--generation needs --from backup');
-    const dirs = new Set([
-      ...(hasData(setup.dataDir) ? [setup.dataDir] : []),
-      ...[args['path'] ?? []]
-        .flat()
-        .map(String)
-        .map((path) => resolve(path)),
-      ...(from === undefined || from === BACKUP ? [] : [from]),
-    ]);
-    const staged = [...dirs].find((dir) => `${dir}${sep}`.startsWith(`${resolve(setup.stagedDir)}${sep}`));
-    if (staged !== undefined) throw new Error(`the new data is built in place of ${staged}: move it elsewhere first`);
+    const { dirs, from, generation, choice } = sourcesOf(setup, args);
     let states: object[] = [];
     const request: RecoveryRequest = {
-      survivors: new StoredSurvivors([...dirs], setup.settings, generation, report),
+      survivors: new StoredSurvivors(dirs, setup.settings, generation, report),
       from,
+      choice,
       gone: listOf(args, 'gone'),
       endpoints: [...new Set([...localEndpoints(args, host), ...(invitation?.endpoints ?? [])])],
       onSurvey: (survey) => {
@@ -53,6 +46,23 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     const outcome = await (args['apply'] === true ? applied : planned)(setup, request);
     return { ...outcome, json: { ...outcome.json, states } };
   });
+}
+
+function sourcesOf(setup: Setup, args: Args): Sources {
+  const generation = optional(args, 'generation');
+  const named = optional(args, 'from') ?? (generation === undefined ? undefined : BACKUP);
+  if (generation !== undefined && named !== BACKUP) throw new BadArguments('--generation needs --from backup');
+  const from = named === undefined || named === BACKUP ? named : resolve(named);
+  const paths = [args['path'] ?? []].flat().map((path) => resolve(String(path)));
+  const own = ownDirectory(setup);
+  const current = (dir: string): string => (dir === resolve(setup.dataDir) ? (own ?? dir) : dir);
+  const given = [...paths, ...(from === undefined || from === BACKUP ? [] : [from])];
+  const dirs = [...new Set([...(own === undefined ? [] : [own]), ...given.map(current)])];
+  const staged = dirs.find((dir) => `${dir}${sep}`.startsWith(`${resolve(stagingPathOf(setup.dataDir))}${sep}`));
+  if (staged !== undefined) throw new Error(`the new data is built in place of ${staged}: move it elsewhere first`);
+  const { name, address, port } = setup.machine;
+  const choice = JSON.stringify([from, generation, paths, name, address, port]);
+  return { dirs, from: from && current(from), generation, choice };
 }
 
 function surveyLines(survey: Survey): string[] {

@@ -7,7 +7,7 @@ import type { Member } from '#core/membership/member.ts';
 import { parseBackupKey } from '#adapters/backup/key.ts';
 import { shadowingText, stateText, type Shadowing } from '#adapters/backup/shadowing.ts';
 import { findTarget, highestRevision } from '#adapters/backup/target.ts';
-import { directoryAccess as access } from '#member/offline/offline-member.ts';
+import { directoryAccess as access, readMembers } from '#member/offline/offline-member.ts';
 import { listWithin } from '#member/restore/list-within.ts';
 import { readRaftState, restoreBackup, REVISIONS_AHEAD } from '#member/restore/restore-backup.ts';
 import { restore, type RestoreOptions } from '#member/restore/restore.ts';
@@ -31,6 +31,7 @@ export class StoredSurvivors implements Survivors {
   /** The highest revision that any directory or generation has. */
   #revisionMax = 0;
   #shadowing: Shadowing | undefined;
+  #latestGeneration = '';
 
   constructor(dirs: readonly string[], settings: ClusterSettings, generation: string | undefined, report: Reporter) {
     this.#dirs = dirs;
@@ -54,6 +55,15 @@ export class StoredSurvivors implements Survivors {
     return withTemporaryDirectory('recover', (dir) =>
       this.restore(candidate, { ...identity, dataDir: join(dir, 'data') }),
     );
+  }
+
+  async votersOf(source: string): Promise<readonly ListedMember[]> {
+    if (source === BACKUP)
+      return (await this.rehearse({ source, revision: undefined, detail: '', generation: this.#latestGeneration })).voters;
+    const members = await withTemporaryDirectory('recover', (dir) =>
+      readMembers({ dataDir: source, walDir: '', workDir: join(dir, 'copy'), committedOnly: false }),
+    );
+    return members.filter(({ isLearner }) => !isLearner).map(listedOf);
   }
 
   restore(candidate: Candidate, { dataDir, name, peerUrl, token }: NewIdentity): Promise<Restored> {
@@ -89,12 +99,14 @@ export class StoredSurvivors implements Survivors {
       this.#generation === undefined ? backup.chain : findTarget(generations, { generation: this.#generation });
     const generation = chain.generation.text;
     const compared = backup.chain.generation.text;
-    if (generation !== compared)
+    const isSuperseded = generation !== compared;
+    this.#latestGeneration = compared;
+    if (isSuperseded)
       this.#report.warn(`generation ${compared} may be newer: ${stateText(backup.chain.end)}`);
     const detail = `${new Date(chain.end.timeMs).toISOString()}, generation ${generation}`;
-    const newer = generation !== compared ? 'unknown' : directories.length === 0 ? 'backup' : backup.newer;
+    const newer = isSuperseded ? 'unknown' : directories.length === 0 ? 'backup' : backup.newer;
     return {
-      candidates: [...candidates, { source: BACKUP, revision: chain.end.revision, detail, generation }],
+      candidates: [...candidates, { source: BACKUP, revision: chain.end.revision, detail, generation, isSuperseded }],
       newest: newer === 'directory' ? newest : newer === 'backup' && shadowing === undefined ? BACKUP : undefined,
     };
   }

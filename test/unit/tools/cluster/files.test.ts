@@ -1,7 +1,7 @@
 /** The files that the cluster commands write, and the input that they refuse. No member runs. */
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -130,6 +130,25 @@ describe('a machine after init', () => {
     rmSync(join(dir, 'data'), { recursive: true });
     expect((await run('init')).error).toContain('has lost');
     expect(existsSync(join(dir, 'data'))).toBe(false);
+  });
+
+  test('with -w json, an error is JSON too', async () => {
+    const { run } = await initialized();
+    for (const [words, exitCode, message] of [
+      [['init', '--name', 'q2'], 1, 'already has another member'],
+      [['join'], 128, 'give an invitation'],
+      [['certs', 'renew', '--if-dew'], 1, 'Unknown argument'],
+    ] as const) {
+      const result = await run(...words, '-w', 'json');
+      expect([result.exitCode, JSON.parse(result.out)]).toEqual([exitCode, { error: expect.stringContaining(message) }]);
+      expect(result.error).toContain(message);
+    }
+  });
+
+  test('a separate wal-dir is refused before anything changes', async () => {
+    const { dir, run } = await initialized();
+    appendFileSync(join(dir, 'quorate.yaml'), `wal-dir: ${dir}/wal\n`);
+    expect((await run('recover', '--apply')).error).toContain('sets a separate wal-dir');
   });
 
   test('no message quotes an invitation', async () => {

@@ -1,6 +1,7 @@
 /** `recover` on real directories and backups. No member runs. */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs';
+import { renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir, userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
@@ -11,9 +12,12 @@ import { bootstrapDirectory, directoryAccess } from '#member/offline/offline-mem
 import { REVISIONS_AHEAD } from '#member/restore/restore-backup.ts';
 import { StoredSurvivors } from '#tools/cli/cluster/survivors.ts';
 import { folderHost } from '#tools/cluster/folder-host.ts';
-import { writeRecord } from '#tools/cluster/record.ts';
-import { recover, type Survivors } from '#tools/cluster/recover.ts';
-import { BACKUP, chooseCandidate, type Candidate } from '#tools/cluster/recovery-plan.ts';
+import { layoutOf, type Host } from '#tools/cluster/host.ts';
+import { init } from '#tools/cluster/init.ts';
+import { acceptsConnections } from '#tools/cluster/preflight.ts';
+import { readRecord, writeRecord, type RecoverRecord } from '#tools/cluster/record.ts';
+import { planRecovery, recover, type RecoveryRequest, type Survivors } from '#tools/cluster/recover.ts';
+import { BACKUP, chooseCandidate, maybeNewer, type Candidate } from '#tools/cluster/recovery-plan.ts';
 import { newCa } from '#tools/cluster/settings.ts';
 import { Setup } from '#tools/cluster/setup.ts';
 import type { ClusterApi, ListedMember } from '#tools/cluster/view.ts';
@@ -21,10 +25,13 @@ import { runQuorate } from '../../../support/run-subcommand.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 vi.mock('#tools/cluster/preflight.ts', () => ({
-  acceptsConnections: () => Promise.resolve(false),
+  acceptsConnections: vi.fn(() => Promise.resolve(false)),
   checkPorts: () => Promise.resolve(),
   checkDiskSpace: () => {},
 }));
+
+const HAS_PROC = existsSync('/proc/self/fd');
+if (!HAS_PROC) console.warn("skipped: links from the service's user: needs /proc");
 
 const SILENT = { say: () => {}, note: () => {}, warn: () => {} };
 const PEER_URL = 'https://localhost:2380';
@@ -79,6 +86,16 @@ describe('the surviving states', () => {
     expect(revision).toBeGreaterThanOrEqual(4 * REVISIONS_AHEAD);
   });
 
+  test('the voters are read from each state that may be newer than the chosen one', async () => {
+    const options = { 'backup-to': await backupOf(5, 9) };
+    const settings = { caCertificates: '', caKey: '', options, environment: {} };
+    const survivors = new StoredSurvivors([original], settings, generationText(generationOf(1)), SILENT);
+    const survey = await survivors.survey();
+    const sources = maybeNewer(survey, chooseCandidate(survey, BACKUP) as Candidate);
+    expect(sources).toEqual([original, BACKUP]);
+    for (const source of sources) expect(await survivors.votersOf(source)).toMatchObject([{ peerUrls: [PEER_URL] }]);
+  });
+
   test('a generation that began empty is taken only by name, and the named one is shown', async () => {
     const url = await backupOf(5, 1);
     await expect(restored(BACKUP, [], url)).rejects.toThrow('--generation');
@@ -87,56 +104,144 @@ describe('the surviving states', () => {
   });
 });
 
-describe('the staged directory', () => {
-  /** A machine whose recovery at revision 7 was interrupted. Its member lists `members`. */
-  async function interrupted(members: readonly ListedMember[]) {
-    const host = folderHost(newPath(), [], SILENT);
+describe('a second run', () => {
+  const OTHER = '/mnt/other';
+
+  /** A machine with a backup at revision 70, and a directory at 80. Its member lists `members`. */
+  async function machineWith(members: readonly ListedMember[] = [], overrides: Partial<Host> = {}) {
+    const host = { ...folderHost(newPath(), [], SILENT), stop: () => Promise.resolve(), ...overrides };
     const api = {
       observe: () => Promise.resolve({ clusterId: 'c', hasQuorum: false, members }),
     } as unknown as ClusterApi;
-    const context = { host, report: SILENT, timeoutMs: 0, connect: () => api };
+    const warnings: string[] = [];
+    const report = { ...SILENT, warn: (line: string) => void warnings.push(line) };
+    const context = { host, report, timeoutMs: 0, connect: () => api };
     const settings = { ...(await newCa()), options: {}, environment: {} };
-    const setup = new Setup(context, { name: 'q1', address: 'q1', port: 2379, extraNames: [] }, settings);
+    const newSetup = () => new Setup(context, { name: 'q1', address: 'q1', port: 2379, extraNames: [] }, settings);
+    const candidates = [
+      { source: BACKUP, revision: 70, detail: '' },
+      { source: OTHER, revision: 80, detail: '' },
+    ];
     const survivors: Survivors = {
-      survey: () => Promise.resolve({ candidates: [{ source: BACKUP, revision: 70, detail: '' }], newest: BACKUP }),
-      rehearse: () => expect.unreachable(),
-      restore: (_, { dataDir }) => {
+      survey: () => Promise.resolve({ candidates, newest: OTHER }),
+      rehearse: ({ revision = 0 }) => Promise.resolve({ revision, voters: [listed('q2')] }),
+      votersOf: () => Promise.resolve([listed('q2')]),
+      restore: (candidate, { dataDir }) => {
         mkdirSync(join(dataDir, 'member'), { recursive: true });
-        return Promise.resolve({ revision: 70, voters: [listed('q2')] });
+        writeFileSync(join(dataDir, 'source'), candidate.source);
+        return survivors.rehearse(candidate);
       },
     };
-    writeRecord(host.layout, { operation: 'recover', source: BACKUP, revision: 7, voters: [] });
-    const run = (...gone: string[]) =>
-      recover(setup, { survivors, from: undefined, gone, endpoints: [], onSurvey() {} });
-    return { run, dataDir: setup.dataDir };
+    const request = (gone: string[], from?: string, endpoints: string[] = []): RecoveryRequest => ({
+      survivors,
+      from,
+      choice: String(from),
+      gone,
+      endpoints,
+      onSurvey() {},
+    });
+    const run = (...args: Parameters<typeof request>) => recover(newSetup(), request(...args));
+    /** Leaves the record as a kill in the last step does. */
+    const interrupt = (): void => writeRecord(host.layout, { ...(readRecord(host.layout) as RecoverRecord), isDone: false });
+    return { host, newSetup, survivors, request, run, interrupt, warnings, dataDir: host.layout.dataDir };
   }
 
-  test('an interrupted recovery of the past does not start what a refused one has restored', async () => {
-    const { run } = await interrupted([]);
-    await expect(run()).rejects.toThrow('--gone q2');
-    await expect(run()).rejects.toThrow('--gone q2');
-    expect(await run('q2')).toEqual({ source: BACKUP, revision: 70, gone: ['q2'] });
+  test('init does not start what a refused recovery has restored', async () => {
+    const { newSetup, run, dataDir } = await machineWith();
+    await init(newSetup(), (dir) => Promise.resolve(void mkdirSync(join(dir, 'member'), { recursive: true })));
+    rmSync(dataDir, { recursive: true });
+    await expect(run([])).rejects.toThrow('--gone q2');
+    await expect(init(newSetup(), () => expect.unreachable())).rejects.toThrow('has lost');
+    expect([existsSync(dataDir), existsSync(`${dataDir}.new`)]).toEqual([false, false]);
   });
 
   test('an interrupted recovery is completed only until its cluster has grown', async () => {
-    const [alone, grown] = [await interrupted([listed('q1')]), await interrupted([listed('q1'), listed('q2')])];
-    for (const { dataDir } of [alone, grown]) mkdirSync(join(dataDir, 'member'), { recursive: true });
-    expect((await alone.run()).revision).toBe(7);
-    await expect(grown.run()).rejects.toThrow('--gone q2');
+    const [alone, grown] = [await machineWith([listed('q1')]), await machineWith([listed('q1'), listed('q2')])];
+    for (const { run, interrupt } of [alone, grown]) {
+      await run(['q2']);
+      interrupt();
+    }
+    expect((await alone.run([])).revision).toBe(80);
+    await expect(grown.run([])).rejects.toThrow('--gone q2');
   });
 
-  test('a survivor at that path is not deleted, and --generation excludes a directory', async () => {
+  test('an interrupted recovery is not completed with another --from', async () => {
+    const { run, interrupt, dataDir } = await machineWith();
+    await run(['q2'], BACKUP);
+    interrupt();
+    expect(await run(['q2'], OTHER)).toMatchObject({ source: OTHER, revision: 80 });
+    expect(readFileSync(join(dataDir, 'source'), 'utf8')).toBe(OTHER);
+  });
+
+  test('--gone must name the voters of a newer state than the chosen one', async () => {
+    const { run, survivors, warnings } = await machineWith();
+    survivors.votersOf = (source) => Promise.resolve(source === OTHER ? [listed('q2'), listed('q4')] : []);
+    await expect(run(['q2'], BACKUP)).rejects.toThrow('--gone q4');
+    expect((await run(['q2', 'q4'], BACKUP, ['https://q5:2379'])).gone).toEqual(['q2', 'q4']);
+    expect(warnings.at(-1)).toContain('no state lists a voter at https://q5:2379');
+  });
+
+  test('a dry run never disables the member, and starts the one that an interrupted run has stopped', async () => {
+    const calls: string[] = [];
+    const call = (name: string) => () => Promise.resolve(void calls.push(name));
+    const service = { stop: call('stop'), pause: call('pause'), resume: () => void calls.push('resume') };
+    const { newSetup, request, survivors, dataDir } = await machineWith([listed('q2'), listed('q3')], service);
+    newSetup().writeConfiguration([]);
+    mkdirSync(join(dataDir, 'member'), { recursive: true });
+    vi.mocked(acceptsConnections).mockResolvedValueOnce(true);
+    const survey = vi.spyOn(survivors, 'survey').mockReturnValueOnce(new Promise(() => {}));
+    void planRecovery(newSetup(), request([], undefined, ['https://q1:2379']));
+    await vi.waitFor(() => expect(survey).toHaveBeenCalled(), 60_000);
+    expect(calls).toEqual(['pause']);
+    // Only the running member listed q3.
+    expect((await planRecovery(newSetup(), request([]))).obstacles.join()).toContain('--gone q2,q3');
+    await planRecovery(newSetup(), request([]));
+    expect(calls).toEqual(['pause', 'resume']);
+  });
+
+  test.skipIf(!HAS_PROC)("a link from the service's user does not redirect root's writes", async () => {
+    const { run, survivors, dataDir } = await machineWith([], { serviceUser: () => userInfo() });
+    const elsewhere = dirname(newPath());
+    const restore = survivors.restore.bind(survivors);
+    survivors.restore = (candidate, identity) => {
+      if (existsSync(`${dataDir}.new`)) renameSync(`${dataDir}.new`, `${dataDir}.moved`);
+      symlinkSync(elsewhere, `${dataDir}.new`);
+      return restore(candidate, identity);
+    };
+    await run(['q2']);
+    expect(readdirSync(elsewhere)).toEqual([]);
+    expect(readdirSync(dataDir).sort()).toEqual(['member', 'source']);
+    await expect(run(['q2'])).rejects.toThrow('data.new, which this command has not created');
+  });
+
+  /** A folder with a CA, and the command that recovers there. */
+  async function folder() {
     const dir = dirname(newPath());
-    const survivor = join(dir, 'data.new');
-    await bootstrapDirectory(survivor, 'q2', PEER_URL, 'token');
     const { caCertificates, caKey } = await newCa();
     mkdirSync(join(dir, 'pki'));
     writeFileSync(join(dir, 'pki/ca.crt'), caCertificates);
     writeFileSync(join(dir, 'ca.key'), caKey);
-    const command = ['recover', '--dir', dir, '--name', 'q1', '--address', '127.0.0.1', '--apply'];
+    return { dir, command: ['recover', '--dir', dir, '--name', 'q1', '--address', '127.0.0.1', '--apply'] };
+  }
+
+  test('the directory that an interrupted recovery has set aside is still a survivor', async () => {
+    const { dir, command } = await folder();
+    const [dataDir, asideDir] = [join(dir, 'data'), join(dir, 'data.before-1')];
+    await bootstrapDirectory(asideDir, 'q1', 'https://127.0.0.1:2380', 'token');
+    const record = { operation: 'recover', choice: '', source: BACKUP, revision: 7, voters: [], asideDir } as const;
+    writeRecord(layoutOf(dir, dataDir), record);
+    const { out } = await runQuorate(...command, '--from', dataDir, '-w', 'json');
+    expect(JSON.parse(out)).toMatchObject({ source: asideDir, revision: 1 });
+  });
+
+  test('a survivor in data.new is not deleted, and --generation excludes a directory', async () => {
+    const { dir, command } = await folder();
+    const survivor = join(dir, 'data.new');
+    await bootstrapDirectory(survivor, 'q2', PEER_URL, 'token');
     const { error } = await runQuorate(...command, survivor);
-    expect(existsSync(join(survivor, 'member'))).toBe(true);
     expect(error).toContain('move it');
+    expect((await runQuorate(...command)).error).toContain('move it');
+    expect(existsSync(join(survivor, 'member'))).toBe(true);
     expect((await runQuorate(...command, '--from', work, '--generation', 'g1')).error).toContain('--generation');
   });
 });
