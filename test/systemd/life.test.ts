@@ -7,6 +7,7 @@ import { parseSteps } from '../support/migration-guide.ts';
 import { newS3Url, startS3 } from '../support/s3-server.ts';
 import { TlsWriter } from '../support/tls-writer.ts';
 import { Container, SYSTEMD_ROOT } from './container.ts';
+import { NEXT_VERSION, packNextRelease } from './next-release.ts';
 
 if (SYSTEMD_ROOT === undefined) console.warn('skipped: real systemd: needs root and containers (npm run systemd:test)');
 
@@ -31,6 +32,47 @@ async function add(from: Container, to: Container, options = ''): Promise<string
   const path = `/root/${to.name}.invitation`;
   to.write(path, from.read(path));
   return to.run(`${adapted('join')} ${options}`);
+}
+
+/** The member serves the new certificate without a restart. */
+async function renew(member: Container): Promise<void> {
+  const pid = (): Promise<string> => member.run('systemctl show -P MainPID quorate');
+  const certificate = (): string => member.read('/etc/quorate/pki/server.crt');
+  const [pidBefore, before] = [await pid(), certificate()];
+  await member.run('systemctl is-active quorate-certs.timer; systemctl start quorate-certs.service');
+  expect(certificate()).toBe(before);
+  await member.run('quorate certs renew');
+  expect(certificate()).not.toBe(before);
+  const client = '-cert /etc/quorate/pki/client.crt -key /etc/quorate/pki/client.key';
+  const served = `openssl s_client -connect 127.0.0.1:2379 ${client} </dev/null`;
+  await vi.waitFor(async () => expect((await member.attempt(served)).output).toContain(certificate()), SOON);
+  expect(await pid()).toBe(pidBefore);
+}
+
+/** The last member gets the release in a folder of its own, by a switch of the link. */
+async function upgrade(work: string, members: readonly Container[]): Promise<void> {
+  const archive = packNextRelease(join(work, 'backup'));
+  const bySwitch = step('upgrade')
+    .replace('tar ', 'mkdir /opt/next && tar ')
+    .replace('/opt/quorate', '/opt/next && ln -sf /opt/next/quorate /usr/local/bin/quorate');
+  for (const [at, member] of members.entries()) {
+    await member.run(`rm quorate-*.tar.gz; cp /mnt/backup/${archive} .`);
+    await member.run(member === members.at(-1) ? bySwitch : step('upgrade'));
+    const listed = JSON.parse(await member.run('quorate members -w json')).members as Record<string, string>[];
+    expect(listed.filter(({ release }) => release === `quorate ${NEXT_VERSION}`).map(({ name }) => name)).toEqual(
+      members.slice(0, at + 1).map(({ name }) => name),
+    );
+  }
+}
+
+/** Kills a dry run while the member is stopped. The next run starts the member again. */
+async function interruptDryRun(member: Container): Promise<void> {
+  const state = 'systemctl show -P ActiveState quorate';
+  await member.run(`quorate recover & pid=$!
+    while [ $(${state}) != inactive ]; do kill -0 $pid; sleep 0.05; done; kill -KILL $pid`);
+  expect(await member.run(`systemctl is-enabled quorate; ${state}`)).toBe('enabled\ninactive\n');
+  await member.run('quorate recover');
+  await vi.waitFor(async () => expect(await member.run(state)).toBe('activating\n'), SOON);
 }
 
 describe.skipIf(SYSTEMD_ROOT === undefined)('on real systemd', { timeout: 3_600_000 }, () => {
@@ -65,24 +107,19 @@ describe.skipIf(SYSTEMD_ROOT === undefined)('on real systemd', { timeout: 3_600_
     await Promise.all([q1.powerOff(), q5.powerOff()]);
     await writer.expectNoLoss();
 
-    for (const member of [q2, q3, q4]) {
-      const before = member.read('/etc/quorate/pki/server.crt');
-      await member.run('systemctl is-active quorate-certs.timer; systemctl start quorate-certs.service');
-      expect(member.read('/etc/quorate/pki/server.crt')).toBe(before);
-      await member.run('quorate certs renew');
-      expect(member.read('/etc/quorate/pki/server.crt')).not.toBe(before);
-    }
-    for (const member of [q2, q3, q4]) await member.run(step('upgrade'));
+    for (const member of [q2, q3, q4]) await renew(member);
+    await upgrade(work, [q2, q3, q4]);
     await writer.expectNoLoss();
 
     const recover = async (on: Container, options: string): Promise<void> => {
       const last = writer.revision;
-      await on.run(`quorate recover ${options}`);
+      expect(await on.run(`quorate recover ${options}`)).not.toContain('Before --apply');
       const output = await on.run(`quorate recover ${options} --apply`);
       const lost = writer.forgive(Number(/up to revision (\d+)/.exec(output)?.[1]), last);
       console.info(`${lost} writes after that revision are lost; ${await writer.expectNoLoss()} are kept`);
     };
     await Promise.all([q3.powerOff(), q4.powerOff()]);
+    await interruptDryRun(q2);
     await recover(q2, '--gone q3,q4');
     // A machine of the old cluster returns, and starts its member by itself.
     await q3.boot();

@@ -13,7 +13,14 @@ import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { requireNoQuorum } from './own-member.ts';
 import { acceptsConnections, checkDiskSpace, checkPorts } from './preflight.ts';
 import { readRecord, writeRecord, type RecoverRecord } from './record.ts';
-import { BACKUP, chooseCandidate, maybeNewer, recoveryObstacles, type Candidate, type Survey } from './recovery-plan.ts';
+import {
+  BACKUP,
+  chooseCandidate,
+  maybeNewer,
+  recoveryObstacles,
+  type Candidate,
+  type Survey,
+} from './recovery-plan.ts';
 import type { Setup } from './setup.ts';
 import type { Staging } from './staging.ts';
 import { Refusal, runSteps, type Step } from './steps.ts';

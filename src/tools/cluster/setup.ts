@@ -34,7 +34,9 @@ export class Setup {
     this.dataDir = this.installed?.config.dataDir ?? context.host.layout.dataDir;
     this.#authority = new Authority(settings.caCertificates, settings.caKey);
     if (this.installed?.options['wal-dir'])
-      throw new Error(`${context.host.layout.configFile} sets a separate wal-dir, which this command does not support: follow docs/operations.md`);
+      throw new Error(
+        `${context.host.layout.configFile} sets a separate wal-dir, which this command does not support: follow docs/operations.md`,
+      );
     context.host.checkPaths(this.#backupDir());
     this.#checkKeys();
     this.#checkClock();

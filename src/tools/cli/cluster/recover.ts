@@ -53,7 +53,7 @@ function sourcesOf(setup: Setup, args: Args): Sources {
   const named = optional(args, 'from') ?? (generation === undefined ? undefined : BACKUP);
   if (generation !== undefined && named !== BACKUP) throw new BadArguments('--generation needs --from backup');
   const from = named === undefined || named === BACKUP ? named : resolve(named);
-  const paths = [args['path'] ?? []].flat().map((path) => resolve(String(path)));
+  const paths = [(args['path'] ?? []) as string[]].flat().map((path) => resolve(path));
   const own = ownDirectory(setup);
   const current = (dir: string): string => (dir === resolve(setup.dataDir) ? (own ?? dir) : dir);
   const given = [...paths, ...(from === undefined || from === BACKUP ? [] : [from])];

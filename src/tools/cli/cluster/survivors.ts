@@ -59,7 +59,8 @@ export class StoredSurvivors implements Survivors {
 
   async votersOf(source: string): Promise<readonly ListedMember[]> {
     if (source === BACKUP)
-      return (await this.rehearse({ source, revision: undefined, detail: '', generation: this.#latestGeneration })).voters;
+      return (await this.rehearse({ source, revision: undefined, detail: '', generation: this.#latestGeneration }))
+        .voters;
     const members = await withTemporaryDirectory('recover', (dir) =>
       readMembers({ dataDir: source, walDir: '', workDir: join(dir, 'copy'), committedOnly: false }),
     );
@@ -101,8 +102,7 @@ export class StoredSurvivors implements Survivors {
     const compared = backup.chain.generation.text;
     const isSuperseded = generation !== compared;
     this.#latestGeneration = compared;
-    if (isSuperseded)
-      this.#report.warn(`generation ${compared} may be newer: ${stateText(backup.chain.end)}`);
+    if (isSuperseded) this.#report.warn(`generation ${compared} may be newer: ${stateText(backup.chain.end)}`);
     const detail = `${new Date(chain.end.timeMs).toISOString()}, generation ${generation}`;
     const newer = isSuperseded ? 'unknown' : directories.length === 0 ? 'backup' : backup.newer;
     return {

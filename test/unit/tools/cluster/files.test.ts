@@ -140,7 +140,10 @@ describe('a machine after init', () => {
       [['certs', 'renew', '--if-dew'], 1, 'Unknown argument'],
     ] as const) {
       const result = await run(...words, '-w', 'json');
-      expect([result.exitCode, JSON.parse(result.out)]).toEqual([exitCode, { error: expect.stringContaining(message) }]);
+      expect([result.exitCode, JSON.parse(result.out)]).toEqual([
+        exitCode,
+        { error: expect.stringContaining(message) },
+      ]);
       expect(result.error).toContain(message);
     }
   });

@@ -25,7 +25,7 @@ import { runQuorate } from '../../../support/run-subcommand.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 vi.mock('#tools/cluster/preflight.ts', () => ({
-  acceptsConnections: vi.fn(() => Promise.resolve(false)),
+  acceptsConnections: vi.fn<() => Promise<boolean>>(() => Promise.resolve(false)),
   checkPorts: () => Promise.resolve(),
   checkDiskSpace: () => {},
 }));
@@ -142,7 +142,8 @@ describe('a second run', () => {
     });
     const run = (...args: Parameters<typeof request>) => recover(newSetup(), request(...args));
     /** Leaves the record as a kill in the last step does. */
-    const interrupt = (): void => writeRecord(host.layout, { ...(readRecord(host.layout) as RecoverRecord), isDone: false });
+    const interrupt = (): void =>
+      writeRecord(host.layout, { ...(readRecord(host.layout) as RecoverRecord), isDone: false });
     return { host, newSetup, survivors, request, run, interrupt, warnings, dataDir: host.layout.dataDir };
   }
 
