@@ -11,7 +11,7 @@ import { quorateCommand } from '../../support/quorate-process.ts';
 import { until } from '../../support/until.ts';
 
 /** With QUORATE_KILL_EVERY_STEP, commands are killed at each step; otherwise at every fourth. */
-const KILL_STRIDE = process.env['QUORATE_KILL_EVERY_STEP'] === undefined ? 4 : 1;
+export const KILL_STRIDE: number = process.env['QUORATE_KILL_EVERY_STEP'] === undefined ? 4 : 1;
 const START = 'Start the member, unless it runs: ';
 export const WAIT_MS = 120_000;
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { Authority, certificatesIn, hostsOf } from '#tools/cluster/authority.ts';
 import { TlsWriter } from '../../support/tls-writer.ts';
-import { FolderMachine, workDirectory } from './folder-machine.ts';
+import { FolderMachine, KILL_STRIDE, workDirectory } from './folder-machine.ts';
 
 const [FAKETIME] = globSync('/usr/lib/*/faketime/libfaketimeMT.so.1');
 if (FAKETIME === undefined) console.warn('no libfaketime: certificates are issued expired, and the clock stays');
@@ -33,7 +33,8 @@ test('concurrent joins, expired certificates and a rotation of the CA', { timeou
 
   const ca = join(work, 'new-ca.pem');
   await q1.run('certs', 'new-ca', ca);
-  await q1.interrupted('certs', 'rotate-ca', ca, '--phase', 'trust');
+  // This phase has one step, which a wider stride would pass over.
+  await q1[KILL_STRIDE === 1 ? 'interrupted' : 'run']('certs', 'rotate-ca', ca, '--phase', 'trust');
   const early = ['certs', 'rotate-ca', ca, '--timeout', '1s', '--phase'];
   expect(await q1.refused(...early, 'sign')).toContain('completed --phase trust');
   await onEach('certs', 'rotate-ca', ca, '--phase', 'trust');
