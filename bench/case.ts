@@ -1,11 +1,12 @@
 /** The interface of a benchmark case. */
 import type { Cluster, ClusterOptions } from './servers/cluster.ts';
-import type { MemberPlace, Server, ServerKind } from './servers/server.ts';
+import type { Contender, MemberPlace, Server, ServerKind } from './servers/server.ts';
 import type { Usage } from './servers/tool.ts';
 import type { Sizes } from './sizes.ts';
 import type { Better } from './statistics.ts';
 
-export type Unit = '/s' | 's' | 'ms' | 'µs' | 'MB' | 'MB/s' | 'times' | 'cores' | 'requests' | 'watchers' | '%';
+type Count = 'requests' | 'watchers' | 'runs' | 'nodes';
+export type Unit = '/s' | 's' | 'ms' | 'µs' | 'MB' | 'MB/s' | 'times' | 'cores' | '%' | Count;
 
 export const MB = 1e6;
 
@@ -52,6 +53,7 @@ export interface StartServer {
 /** The environment of a case: one round on one server. */
 export interface CaseContext {
   readonly kind: ServerKind;
+  readonly contender: Contender;
   readonly sizes: Sizes;
   /** For files of the case; empty at first, removed afterwards. */
   readonly dir: string;
@@ -61,8 +63,8 @@ export interface CaseContext {
   versionOf(kind: ServerKind): string | undefined;
   /** Starts a server of this kind with the given name and ports. Returns undefined if the run excludes that kind. */
   startAt(kind: ServerKind, place: MemberPlace, flags?: readonly string[]): Promise<Server> | undefined;
-  /** Starts a cluster with the number of members that --members sets. */
-  startCluster(options?: ClusterOptions): Promise<Cluster>;
+  /** Starts a cluster with the number of members that --members sets, `roundTripMs` apart. */
+  startCluster(options?: ClusterOptions, roundTripMs?: number): Promise<Cluster>;
   /** Restores a snapshot file into the data directory of this name, with the server's own tool. */
   restore(snapshotFile: string, options?: Pick<StartServer, 'dataDir' | 'wrapper'>): Promise<Usage>;
   /** Runs a subcommand of quorate or etcdutl. */
@@ -80,6 +82,10 @@ export interface BenchCase {
   readonly conditions?: readonly string[];
   /** It runs only if `--only` names it. */
   readonly isOptIn?: boolean;
+  /** All its connections use mutual TLS, whatever the options say. */
+  readonly needsMutualTls?: boolean;
+  /** Each round begins with etcd, because the other servers' load depends on its result. */
+  readonly isEtcdFirst?: boolean;
   /** Added to the time limit of a round, where the options decide how long the case runs. */
   readonly extraTimeMs?: number;
   /** Rejects if the server responded incorrectly or not at all. The round then has no figures. */

@@ -1,4 +1,4 @@
-/** `npm run bench`: quorate and a real etcd under the same load, one after the other. See docs/benchmarks.md. */
+/** `npm run bench`: quorate and a real etcd under the same load, one after the other. See bench/README.md. */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { BenchCase } from './case.ts';
@@ -12,9 +12,9 @@ import { publish, readResults } from './report/published.ts';
 import { Progress } from './report/progress.ts';
 import { type Results, rowsOf } from './report/results.ts';
 import { writeResults } from './report/write.ts';
-import { runCases } from './runner.ts';
+import { type CaseRun, runCases } from './runner.ts';
 import { startBusy } from './servers/busy.ts';
-import { secure } from './servers/secure.ts';
+import { type TlsMode, tlsSwitch } from './servers/secure.ts';
 import type { ServerSpec } from './servers/server.ts';
 import { baselineSpec, etcdSpec, onOneCore, quorateSpec, sourceCommit } from './servers/specs.ts';
 import { SIZES } from './sizes.ts';
@@ -43,12 +43,16 @@ async function publishFiles(paths: readonly string[]): Promise<number> {
   }
 }
 
-async function serverSpecs(workDir: string, checkout: string, certificates: CertificateFolder): Promise<ServerSpec[]> {
-  const { servers, baseline, tls, mutualTls, oneCore } = options;
-  const flags = tls ? await secure(certificates, mutualTls) : [];
+function serverSpecs(workDir: string, checkout: string): ServerSpec[] {
+  const { servers, baseline, oneCore } = options;
   const specs = servers.map((kind) => (kind === 'quorate' ? quorateSpec(workDir, checkout) : etcdSpec()));
   if (baseline !== undefined) specs.push(baselineSpec(workDir, resolve(baseline)));
-  return specs.map((spec) => ({ ...(oneCore ? onOneCore(spec) : spec), flags, hasSecurePeers: tls }));
+  return oneCore ? specs.map(onOneCore) : specs;
+}
+
+function tlsModeOf({ needsMutualTls }: BenchCase): TlsMode {
+  if (options.mutualTls || needsMutualTls === true) return 'mutual';
+  return options.tls ? 'server' : 'off';
 }
 
 async function main(): Promise<number> {
@@ -68,20 +72,25 @@ async function main(): Promise<number> {
     const loadGenerator = h2loadVersion();
     const machine = describeMachine(workDir);
     const beforeMs = await longestStandstillMs(sizes.standstillMs);
-    const servers = await serverSpecs(workDir, checkout, certificates);
+    const servers = serverSpecs(workDir, checkout);
     const commit = sourceCommit(checkout);
     const progress = new Progress(cases.length * rounds * servers.length);
     const endBusy = startBusy(options.busy);
-    const runs = await runCases({
-      cases,
-      servers,
-      sizes,
-      rounds,
-      members: options.members,
-      workDir,
-      onStep: (what) => progress.step(what),
-      onStepDone: (error) => progress.stepDone(error),
-    });
+    const withTls = tlsSwitch(certificates);
+    const runs: CaseRun[] = [];
+    for (const one of cases) {
+      const caseRuns = await runCases({
+        cases: [one],
+        servers: await withTls(servers, tlsModeOf(one)),
+        sizes,
+        rounds,
+        members: options.members,
+        workDir,
+        onStep: (what) => progress.step(what),
+        onStepDone: (error) => progress.stepDone(error),
+      });
+      runs.push(...caseRuns);
+    }
     progress.stop();
     endBusy();
     const afterMs = await longestStandstillMs(sizes.standstillMs);

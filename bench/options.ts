@@ -1,7 +1,7 @@
 import yargs, { type InferredOptionTypes } from 'yargs';
 import type { BenchCase } from './case.ts';
-import { type KubernetesOptions, PROFILES } from './kubernetes/settings.ts';
-import type { ServerKind } from './servers/server.ts';
+import { DISTURBANCE_NAMES, type DisturbanceName, type KubernetesOptions, PROFILES } from './kubernetes/settings.ts';
+import type { Contender, ServerKind } from './servers/server.ts';
 import type { SizeName, Sizes } from './sizes.ts';
 
 export interface BenchOptions {
@@ -52,7 +52,7 @@ const GENERAL_OPTIONS = {
   'value-bytes': { type: 'number', describe: 'round-trip: the size of a value (default: 100)' },
   server: { choices: ['quorate', 'etcd'], describe: 'measure only this server' },
   checkout: { type: 'string', describe: 'measure the quorate of another checkout, after npm ci there' },
-  baseline: { type: 'string', describe: 'measure such a checkout as a further server in each round' },
+  baseline: { type: 'string', describe: 'measure such a checkout, or an installed package, as a further server' },
   dir: { type: 'string', describe: 'where data directories go, and so which disk is measured' },
   out: { type: 'string', describe: 'where results go' },
   publish: { type: 'boolean', default: false, describe: 'put the figures into README.md and docs/benchmarks.md' },
@@ -65,12 +65,20 @@ const KUBERNETES_OPTIONS = {
   'load-factor': { type: 'number', describe: "multiplies the profile's write rate (default: 1)" },
   compaction: { type: 'number', describe: 'seconds between compactions (default: 10)' },
   'loop-delay': { type: 'boolean', describe: "sample quorate's event-loop delay, which adds to its CPU time" },
-  step: { type: 'number', describe: 'capacity: seconds at each rate (default: 10)' },
+  step: { type: 'number', describe: 'capacity: seconds at each rate (default: 10; production: 4)' },
   steps: { type: 'number', describe: 'capacity: rates to try, and more until one passes and one fails (default: 4)' },
   overload: { type: 'number', describe: 'capacity: then run at twice the capacity for this many seconds' },
-  'object-bytes': { type: 'number', describe: 'size of a pod or node object (default: 5000)' },
-  duration: { type: 'number', describe: 'seconds that each phase measures (default: 60)' },
-  warmup: { type: 'number', describe: 'seconds of load before the first phase (default: 20)' },
+  capacity: {
+    type: 'string',
+    describe: 'production: writes per second instead of a search, as 900 or quorate=900,etcd=800,baseline=700',
+  },
+  disturb: { type: 'string', describe: `disturbance: some of ${DISTURBANCE_NAMES.join(', ')} (default: all)` },
+  'object-bytes': {
+    type: 'number',
+    describe: 'size of a pod or node object (default: 5000; production: 15000 and 40000)',
+  },
+  duration: { type: 'number', describe: 'seconds that each phase measures (default: 60; production: 10)' },
+  warmup: { type: 'number', describe: 'seconds of load before the first phase (default: 20; production: 3)' },
   'disk-limit': {
     choices: ['off', 'on', 'both'],
     describe: 'measure without or with a limit of 3,000 write IOPS and 125 MB/s (default: both)',
@@ -110,7 +118,8 @@ const POSITIVE_OPTIONS = [
 ] as const;
 const COUNT_OPTIONS = ['rounds', 'pods', 'steps'] as const;
 /** Most other cases use h2load, which cannot present a certificate. */
-const MUTUAL_TLS_CASES = ['kubernetes', 'capacity', 'list-paged'];
+const MUTUAL_TLS_CASES = ['kubernetes', 'capacity', 'list-paged', 'production', 'disturbance', 'shares', 'bulk-load'];
+const CONTENDERS: readonly Contender[] = ['quorate', 'etcd', 'baseline'];
 
 type Flags = InferredOptionTypes<typeof GENERAL_OPTIONS & typeof KUBERNETES_OPTIONS>;
 
@@ -129,7 +138,10 @@ export function parseOptions(
       'only',
       `cases, separated by commas: ${caseNames.join(', ')}; with --members: ${clusterCaseNames.join(', ')}`,
     )
-    .group(Object.keys(KUBERNETES_OPTIONS), 'The cases kubernetes, capacity, list-paged and database-size:')
+    .group(
+      Object.keys(KUBERNETES_OPTIONS),
+      'The cases production, disturbance, shares, kubernetes, capacity, list-paged and database-size:',
+    )
     .check(checkValues)
     .check(checkCombination)
     .version(false)
@@ -179,6 +191,8 @@ export function parseOptions(
       floodBatch: parsed.floodBatch,
       floodQuota: parsed.floodQuota,
       churnSeconds: parsed.churn,
+      capacity: capacityOf(parsed.capacity),
+      disturbances: disturbancesOf(parsed.disturb),
     },
   };
 }
@@ -187,7 +201,28 @@ function listOf(text: string | undefined): string[] | undefined {
   return text?.split(',').map((item) => item.trim());
 }
 
+function capacityOf(text: string | undefined): KubernetesOptions['capacity'] {
+  const entries = listOf(text)?.flatMap((item) => {
+    const [, name, rate] = /^(?:(\w+)=)?([1-9]\d*)$/.exec(item) ?? [];
+    const contenders = CONTENDERS.filter((contender) => name === undefined || name === contender);
+    if (rate === undefined || contenders.length === 0)
+      throw new Error('--capacity must be writes per second, as 900 or quorate=900,etcd=800,baseline=700');
+    return contenders.map((contender) => [contender, Number(rate)] as const);
+  });
+  return entries && Object.fromEntries(entries);
+}
+
+function disturbancesOf(text: string | undefined): DisturbanceName[] | undefined {
+  return listOf(text)?.map((item) => {
+    const name = DISTURBANCE_NAMES.find((each) => each === item);
+    if (name === undefined) throw new Error(`no such disturbance: ${item}; there are ${DISTURBANCE_NAMES.join(', ')}`);
+    return name;
+  });
+}
+
 function checkValues(given: Flags): true {
+  capacityOf(given.capacity);
+  disturbancesOf(given.disturb);
   for (const name of POSITIVE_OPTIONS) {
     const value = given[name];
     if (value !== undefined && !(Number.isFinite(value) && value > 0))

@@ -37,8 +37,10 @@ export async function runCases(deps: RunnerDeps): Promise<CaseRun[]> {
 async function runCase(deps: RunnerDeps, one: BenchCase): Promise<CaseRun> {
   const rounds: Partial<Record<Contender, (readonly Measurement[])[]>> = {};
   const failures: CaseRun['failures'][number][] = [];
+  const isFirst = ({ kind }: ServerSpec): number => Number(one.isEtcdFirst === true && kind === 'etcd');
+  const servers = deps.servers.toSorted((a, b) => isFirst(b) - isFirst(a));
   for (let round = 1; round <= deps.rounds; round++) {
-    for (const spec of deps.servers) {
+    for (const spec of servers) {
       deps.onStep(`${one.name}, round ${round}, ${spec.contender}`);
       try {
         const measurements = await runStep(deps, one, spec);
@@ -70,6 +72,7 @@ async function runStep(deps: RunnerDeps, one: BenchCase, spec: ServerSpec): Prom
   };
   const context: CaseContext = {
     kind: spec.kind,
+    contender: spec.contender,
     sizes: deps.sizes,
     dir,
     dataDir,
@@ -95,8 +98,8 @@ async function runStep(deps: RunnerDeps, one: BenchCase, spec: ServerSpec): Prom
     restore: (file, options = {}) =>
       runTool(spec, ['snapshot', 'restore', file, `--data-dir=${dataDir(options.dataDir)}`], options.wrapper),
     runTool: (kind, args) => runTool(specOf(kind), args),
-    startCluster: async (options) => {
-      const cluster = await Cluster.start(spec, dir, deps.members, options);
+    startCluster: async (options, roundTripMs) => {
+      const cluster = await Cluster.start(spec, dir, deps.members, options, roundTripMs);
       started.push(cluster);
       return cluster;
     },

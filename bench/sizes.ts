@@ -27,7 +27,10 @@ export interface Sizes {
   readonly joinObjects: number;
   /** How often the leader is stopped or killed in one round. */
   readonly leaderEnds: number;
+  /** Values of 500 kB in the bulk load. */
+  readonly bulkValues: number;
   readonly kubernetes: KubernetesSizes;
+  readonly production: ProductionSizes;
   /** A case that takes longer has failed. */
   readonly stepTimeoutMs: number;
 }
@@ -65,6 +68,18 @@ export interface KubernetesSizes {
   readonly overloadMs: number;
 }
 
+/** The cases in the shape of production. These replace the KubernetesSizes of the same name. */
+export interface ProductionSizes extends Pick<KubernetesSizes, 'durationMs' | 'warmupMs' | 'stepMs'> {
+  /** Writes per second that replace the search for the capacity. */
+  readonly capacity?: number;
+  /** The load before each disturbance, in which the receive windows of the new connections grow. */
+  readonly leadInMs: number;
+  readonly pauseMs: number;
+  /** The load has recovered once it has been normal for this long. */
+  readonly normalForMs: number;
+  readonly recoveryMsMax: number;
+}
+
 export type SizeName = 'smoke' | 'medium' | 'full';
 
 const MEDIUM: Sizes = {
@@ -86,6 +101,7 @@ const MEDIUM: Sizes = {
   pauses: { keys: 100_000, revisions: 300_000, compacted: 200_000, baselineMs: 2000, deleted: 200_000 },
   joinObjects: 100_000,
   leaderEnds: 3,
+  bulkValues: 400,
   kubernetes: {
     scale: 1,
     durationMs: 60_000,
@@ -98,6 +114,15 @@ const MEDIUM: Sizes = {
     stepMs: 10_000,
     steps: 4,
     overloadMs: 0,
+  },
+  production: {
+    durationMs: 10_000,
+    warmupMs: 3000,
+    stepMs: 4000,
+    leadInMs: 1000,
+    pauseMs: 2000,
+    normalForMs: 2000,
+    recoveryMsMax: 15_000,
   },
   stepTimeoutMs: 300_000,
 };
@@ -123,6 +148,7 @@ export const SIZES: Readonly<Record<SizeName, Sizes>> = {
     pauses: { keys: 2000, revisions: 6000, compacted: 4000, baselineMs: 100, deleted: 2000 },
     joinObjects: 2000,
     leaderEnds: 1,
+    bulkValues: 8,
     kubernetes: {
       scale: 0.02,
       durationMs: 900,
@@ -135,6 +161,16 @@ export const SIZES: Readonly<Record<SizeName, Sizes>> = {
       stepMs: 200,
       steps: 2,
       overloadMs: 200,
+    },
+    production: {
+      durationMs: 300,
+      warmupMs: 100,
+      stepMs: 200,
+      capacity: 80,
+      leadInMs: 50,
+      pauseMs: 100,
+      normalForMs: 50,
+      recoveryMsMax: 500,
     },
     stepTimeoutMs: 60_000,
   },

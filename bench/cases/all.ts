@@ -2,6 +2,7 @@ import type { BenchCase } from '../case.ts';
 import type { KubernetesOptions } from '../kubernetes/settings.ts';
 import type { Sizes } from '../sizes.ts';
 import { backupCase } from './backup.ts';
+import { bulkLoadCase } from './bulk-load.ts';
 import { capacityCase } from './capacity.ts';
 import { clusterFaultCases } from './cluster-faults.ts';
 import { leaderKillCase, leaderStopCase } from './cluster-leader.ts';
@@ -16,10 +17,12 @@ import { listCases } from './list.ts';
 import { pagedListCase } from './list-paged.ts';
 import { mixedCase } from './mixed.ts';
 import { pausesCase } from './pauses.ts';
+import { productionCases } from './production.ts';
 import { putDuringListCases } from './put-during-list.ts';
 import { putStepsCase } from './put-steps.ts';
 import { restartCase } from './restart.ts';
 import { roundTripCase } from './round-trip.ts';
+import { shareCases } from './shares.ts';
 import { startCases } from './start-empty.ts';
 import { unaryCases } from './unary.ts';
 import { watchCatchUpCase } from './watch-catch-up.ts';
@@ -28,6 +31,8 @@ import { watchFanOutCase } from './watch-fan-out.ts';
 /** Every case, in the order in which they run and are shown. */
 export function allCases(sizes: Sizes, options: KubernetesOptions = {}): readonly BenchCase[] {
   return [
+    ...productionCases(sizes, 1, options),
+    ...shareCases(sizes, 1, options),
     kubernetesCase(sizes, 1, options),
     capacityCase(sizes, 1, options),
     databaseSizeCase(sizes, options),
@@ -53,9 +58,12 @@ export function allCases(sizes: Sizes, options: KubernetesOptions = {}): readonl
 /** The cases for several members. */
 export function clusterCases(sizes: Sizes, members: number, options: KubernetesOptions = {}): readonly BenchCase[] {
   return [
+    ...productionCases(sizes, members, options),
+    ...shareCases(sizes, members, options),
     kubernetesCase(sizes, members, options),
     { ...capacityCase(sizes, members, options), isOptIn: true },
     ...clusterUnaryCases,
+    bulkLoadCase,
     putStepsCase,
     leaderKillCase,
     leaderStopCase,

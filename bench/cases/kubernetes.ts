@@ -1,5 +1,5 @@
 /**
- * The load of a large Kubernetes cluster, in an open loop. docs/benchmarks.md describes the workload and the method.
+ * The load of a large Kubernetes cluster, in an open loop. bench/README.md describes the workload and the method.
  *
  * A round preloads the store once and runs these phases on it: without a disk limit, with one, after a restart with a cold page
  * cache, and a snapshot with its restore.
@@ -7,6 +7,7 @@
 import { type BenchCase, cost, inPhase, type Measurement } from '../case.ts';
 import { type Deployment, deploymentCase } from '../kubernetes/deployment.ts';
 import { floodFigures } from '../kubernetes/flood.ts';
+import { CLOUD_DISK } from '../kubernetes/limits.ts';
 import { Lister } from '../kubernetes/lister.ts';
 import { OpenLoop, type TimedPhase } from '../kubernetes/open-loop.ts';
 import { settle } from '../kubernetes/prepare.ts';
@@ -16,8 +17,6 @@ import { evictFiles } from '../servers/page-cache.ts';
 import type { Server } from '../servers/server.ts';
 import type { Sizes } from '../sizes.ts';
 
-/** The baseline of a general-purpose cloud disk. */
-const CLOUD_DISK = { writeIops: 3000, writeBytesPerSecond: 125e6 } as const;
 const COLD_DISK = { readIops: 3000 } as const;
 const TIME_PER_FLOOD_OBJECT_MS = 1;
 

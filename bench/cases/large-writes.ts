@@ -6,7 +6,7 @@ import {
   encodeTxnRequest,
   encodeWatchRequest,
 } from '#core/gen/rpc.ts';
-import { CallError, type Client, PATH } from '../load/client.ts';
+import { CallError, type Client, PATH, UNAVAILABLE } from '../load/client.ts';
 import { EMPTY } from '#core/base/bytes.ts';
 import { preload } from '../load/preload.ts';
 import { KeySpace, VALUE_BYTES, putsOf, seededRandom, valueOf } from '../load/workload.ts';
@@ -26,8 +26,6 @@ const WRITTEN = new KeySpace('/bench/txn/');
 const TXN_OPS = 128;
 const TXN_BYTES = 1_572_864 - 20_000;
 const LEASE_SECONDS = 100_000;
-/** grpc-status. */
-const UNAVAILABLE = 14;
 
 export function largeWrites(port: number, keys: number): readonly Operation[] {
   const fill = (lease = 0n): Promise<void> =>

@@ -15,11 +15,12 @@ const STRIDE_MAX = 2;
 export const BRACKET_STEPS_MAX = 10;
 
 /** Why a step does not pass; undefined if it does. */
-export function objectionTo(tally: Tally): string | undefined {
+export function objectionTo(tally: Tally, watchLagMsMax = Infinity): string | undefined {
   const failed = tally.failed('writes');
   if (failed > 0) return `${failed} writes failed`;
   const p99Ms = tally.writes.percentileMs(99);
   if (p99Ms >= P99_MS_MAX) return `p99 is ${Math.round(p99Ms)} ms`;
+  if (tally.watchLagMs >= watchLagMsMax) return `a watcher was ${Math.round(tally.watchLagMs)} ms behind`;
   const allowed = Math.ceil(tally.scheduledWrites * Math.max(BACKLOG_SHARE_MAX, IN_FLIGHT_MS / tally.durationMs));
   return tally.lastingBacklog > allowed ? `the backlog grew to ${tally.lastingBacklog} writes` : undefined;
 }

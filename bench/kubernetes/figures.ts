@@ -4,6 +4,7 @@ import { cost, gain, MB, type Measurement } from '../case.ts';
 import { withClient } from '../cases/clients.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { deviceWrites, type WriteCounters } from '../servers/device.ts';
+import type { Link } from '../servers/link.ts';
 import type { LoopFigures } from '../servers/loop-probe-client.ts';
 import type { Server } from '../servers/server.ts';
 import type { Limits } from './limits.ts';
@@ -52,16 +53,24 @@ interface Counters {
   /** For each quorate member. etcd has no main thread. */
   readonly mainThreadSeconds: readonly number[];
   readonly generatorCpuSeconds: number;
+  readonly linkCpuSeconds: number;
   readonly device: WriteCounters | undefined;
   readonly charged: WriteCounters | undefined;
 }
 
+interface Observed {
+  readonly servers: readonly Server[];
+  readonly limits: Limits;
+  readonly link: Link | undefined;
+}
+
 /** Observes the servers until the phase ends. Total CPU and writes are sums; the rest is of the worst member. */
-export async function serverFigures(servers: readonly Server[], limits: Limits, tally: Tally): Promise<Measurement[]> {
-  const before = await readCounters(servers, limits);
+export async function serverFigures(observed: Observed, tally: Tally): Promise<Measurement[]> {
+  const { servers, link } = observed;
+  const before = await readCounters(observed);
   const { endMs } = tally;
   const [after, ...members] = await Promise.all([
-    sleep(Math.max(0, endMs - before.atMs)).then(() => readCounters(servers, limits)),
+    sleep(Math.max(0, endMs - before.atMs)).then(() => readCounters(observed)),
     ...servers.map((server) => server.loopDuring(() => peakAnonymousBytes(server, endMs))),
   ]);
   const statuses = await Promise.all(servers.map(({ port }) => withClient(port, (client) => client.status())));
@@ -72,6 +81,9 @@ export async function serverFigures(servers: readonly Server[], limits: Limits, 
     return [
       cost(`${name} write requests`, (to.requests - from.requests) / seconds, '/s'),
       cost(`${name} write bytes`, (to.bytes - from.bytes) / seconds / MB, 'MB/s'),
+      ...(tally.payloadBytes === 0
+        ? []
+        : [cost(`${name} bytes per payload byte`, (to.bytes - from.bytes) / tally.payloadBytes, 'times')]),
     ];
   };
   const acknowledged = tally.acknowledgedPerSecond * seconds;
@@ -86,6 +98,9 @@ export async function serverFigures(servers: readonly Server[], limits: Limits, 
     ...cpu('server CPU', after.serverCpuSeconds - before.serverCpuSeconds),
     ...(mainThreads.length === 0 ? [] : cpu('main thread', Math.max(...mainThreads))),
     cost('load generator CPU', (after.generatorCpuSeconds - before.generatorCpuSeconds) / seconds, 'cores'),
+    ...(link === undefined
+      ? []
+      : [cost('link CPU', (after.linkCpuSeconds - before.linkCpuSeconds) / seconds, 'cores')]),
     cost('peak anonymous memory', Math.max(...members.map(([bytes]) => bytes)) / MB, 'MB'),
     cost('dbSize', Math.max(...statuses.map(({ dbSize }) => dbSize)) / MB, 'MB'),
     cost('dbSizeInUse', Math.max(...statuses.map(({ dbSizeInUse }) => dbSizeInUse)) / MB, 'MB'),
@@ -103,8 +118,9 @@ function loopFigures(loops: readonly LoopFigures[]): Measurement[] {
   ];
 }
 
-async function readCounters(servers: readonly Server[], limits: Limits): Promise<Counters> {
-  const [cpuSeconds, mainThreads] = await Promise.all([
+async function readCounters({ servers, limits, link }: Observed): Promise<Counters> {
+  const [linkCpuSeconds = 0, cpuSeconds, mainThreads] = await Promise.all([
+    link?.cpuSeconds(),
     Promise.all(servers.map((server) => server.cpuSeconds())),
     Promise.all(servers.filter(({ kind }) => kind === 'quorate').map((server) => server.mainThreadSeconds())),
   ]);
@@ -114,6 +130,7 @@ async function readCounters(servers: readonly Server[], limits: Limits): Promise
     serverCpuSeconds: cpuSeconds.reduce((sum, seconds) => sum + seconds, 0),
     mainThreadSeconds: mainThreads.map(({ all }) => all),
     generatorCpuSeconds: (user + system) / 1e6,
+    linkCpuSeconds,
     device: limits.device === undefined ? undefined : deviceWrites(limits.device),
     charged: limits.chargedWrites(),
   };

@@ -19,10 +19,13 @@ export class Informer {
   readonly #lag = new WatchLag();
   #watcher: Watcher;
   #events = 0;
+  /** The revision of the last event, or of the store when the informer started. */
+  #revision: number;
   #wasCancelled = false;
   #error: CallError | undefined;
 
-  constructor(client: Client, resource: Resource, ledger: Ledger, tally: () => Tally) {
+  constructor(client: Client, resource: Resource, ledger: Ledger, revision: number, tally: () => Tally) {
+    this.#revision = revision;
     this.#client = client;
     this.#resource = resource;
     this.#ledger = ledger;
@@ -36,12 +39,16 @@ export class Informer {
     return this.#watcher.created;
   }
 
+  lagMs(nowMs: number): number {
+    return this.#lag.currentMs(nowMs);
+  }
+
   /** Waits for the events of all acknowledged writes. Call it when no write is pending. */
   async verify(): Promise<void> {
     const ledger = this.#ledger;
     const expected = ledger.changes - this.#changesBefore;
     const deadlineMs = performance.now() + CATCH_UP_DEADLINE_MS;
-    const isBehind = (): boolean => expected > 0 && this.#watcher.modRevision < ledger.revision;
+    const isBehind = (): boolean => expected > 0 && this.#revision < ledger.revision;
     while (isBehind() && !this.#wasCancelled && this.#error === undefined && performance.now() < deadlineMs)
       await sleep(POLL_MS);
     ledger.lags.delete(this.#lag);
@@ -52,13 +59,14 @@ export class Informer {
       throw new Error(`a watch received ${this.#events} events for ${expected} writes`);
   }
 
-  #watch(): Watcher {
+  #watch(startRevision = 0): Watcher {
     const watcher = new Watcher(
       this.#client,
-      { ...this.#resource.keys.range, prevKv: true },
+      { ...this.#resource.keys.range, prevKv: true, startRevision },
       {
         onEvent: (kv, head) => {
           this.#events++;
+          this.#revision = head.modRevision;
           const tally = this.#tally();
           tally.recordWatchLag(this.#lag.onEvent(head.modRevision, performance.now()));
           // A delete has no value, and so no scheduled time.
@@ -66,6 +74,11 @@ export class Informer {
           tally.record(tally.watchDelays, dueMsOf(kv, head.valueStart));
         },
         onFailure: (error) => {
+          const { reconnected } = this.#client;
+          if (reconnected !== undefined) {
+            void reconnected.then(() => (this.#watcher = this.#watch(this.#revision + 1)));
+            return;
+          }
           if (error.status !== 0) {
             this.#error ??= error;
             return;

@@ -2,6 +2,11 @@
 import { ControlGroup, type DiskRates } from '../servers/control-group.ts';
 import { deviceOf, type WriteCounters } from '../servers/device.ts';
 
+/** The baseline of a general-purpose cloud disk. */
+export const CLOUD_DISK = { writeIops: 3000, writeBytesPerSecond: 125e6 } as const;
+/** Less than one block in a pause. */
+const PAUSED_DISK = { writeBytesPerSecond: 512 } as const;
+
 export class Limits {
   /** `major:minor`; undefined where the data directories are not on a block device. */
   readonly device: string | undefined;
@@ -9,6 +14,7 @@ export class Limits {
   readonly noDiskLimit: string | undefined;
   readonly #disk: ControlGroup[] = [];
   readonly #memory: ControlGroup[] = [];
+  #rates: DiskRates = {};
 
   /** Throws if a memory limit is wanted and cannot be set. */
   constructor(dir: string, members: number, memoryBytes: number | undefined) {
@@ -32,7 +38,15 @@ export class Limits {
 
   limitDisk(rates: DiskRates): void {
     const { device } = this;
+    this.#rates = rates;
     if (device !== undefined) for (const group of this.#disk) group.set({ device, ...rates });
+  }
+
+  /** Holds back the writes of one member. */
+  async diskPausedDuring(member: number, work: () => Promise<void>): Promise<void> {
+    const [{ device }, group] = [this, this.#disk[member]];
+    if (device === undefined || group === undefined) throw new Error(`the disk cannot be paused: ${this.noDiskLimit}`);
+    await group.setDuring({ device, ...PAUSED_DISK }, { device, ...this.#rates }, work);
   }
 
   /** The writes charged to all members; undefined without control groups. */

@@ -21,10 +21,11 @@ export class Lister {
   readonly intervalMs: number;
   #from: Uint8Array;
 
-  constructor(resource: Resource) {
+  /** `pace` replaces the size and the rate of the LISTs. */
+  constructor(resource: Resource, pace?: Pick<Lister, 'objects' | 'intervalMs'>) {
     this.resource = resource;
-    this.objects = Math.min(LIST_OBJECTS, resource.preloaded);
-    this.intervalMs = (FULL_LIST_INTERVAL_MS * this.objects) / resource.preloaded;
+    this.objects = Math.min(pace?.objects ?? LIST_OBJECTS, resource.preloaded);
+    this.intervalMs = pace?.intervalMs ?? (FULL_LIST_INTERVAL_MS * this.objects) / resource.preloaded;
     // A run covers only part of a large resource. In the middle, a page has the average number of keys left to count.
     const sample = Array.from({ length: 101 }, (_, i) => resource.keys.key(i)).sort((a, b) => Buffer.compare(a, b));
     this.#from = sample[50] as Uint8Array;

@@ -5,7 +5,8 @@
  * of phases. The schedule pauses between them, so that each phase ends with all responses and events received.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Client } from '../load/client.ts';
+import { withClient } from '../cases/clients.ts';
+import { CallError, type Client, UNAVAILABLE } from '../load/client.ts';
 import { ApiServer } from './api-server.ts';
 import { Informer } from './informer.ts';
 import type { Lister } from './lister.ts';
@@ -15,6 +16,7 @@ import { Tally } from './tally.ts';
 import { Writer } from './writer.ts';
 
 const TICK_MS = 1;
+const RETRY_MS = 100;
 
 export interface Workload {
   readonly schedule: Schedule;
@@ -23,6 +25,16 @@ export interface Workload {
   readonly watched?: readonly Resource[];
   /** The LISTs of the first are timed. */
   readonly listers?: readonly Lister[];
+  /** Of each call. That of a write counts from its scheduled time. Default: none. */
+  readonly deadlineMs?: number | undefined;
+}
+
+/** The clients of a phase, while it runs. */
+export interface Running {
+  readonly apiServers: readonly ApiServer[];
+  readonly watched: readonly Resource[];
+  /** How long the oldest pending write has waited, and how far the slowest watcher is behind. */
+  readonly delays: () => { writeDelayMs: number; watchLagMs: number };
 }
 
 export interface Phase {
@@ -52,16 +64,22 @@ export class OpenLoop {
     this.#workload = workload;
   }
 
+  /** The speed of a phase with this many writes per second. */
+  speedFor(perSecond: number): number {
+    return perSecond / this.#workload.schedule.perSecond;
+  }
+
   /** Runs a phase with one API server for each port. `measure` is called when the warm-up ends. */
   async run<T>(
     ports: readonly number[],
     phase: Phase,
-    measure: (tally: Tally) => Promise<T>,
+    measure: (tally: Tally, running: Running) => Promise<T>,
   ): Promise<readonly [Tally, T]> {
     const apiServers = ports.map((port) => new ApiServer(port));
     const abort = new AbortController();
     try {
-      for (const apiServer of apiServers) await apiServer.connect(this.#workload.schedule.resources);
+      const { schedule, deadlineMs } = this.#workload;
+      await Promise.all(apiServers.map((apiServer) => apiServer.connect(schedule.resources, deadlineMs)));
       return await this.#run(apiServers, phase, measure, abort.signal);
     } finally {
       abort.abort();
@@ -72,15 +90,17 @@ export class OpenLoop {
   async #run<T>(
     apiServers: readonly ApiServer[],
     phase: Phase,
-    measure: (tally: Tally) => Promise<T>,
+    measure: (tally: Tally, running: Running) => Promise<T>,
     signal: AbortSignal,
   ): Promise<readonly [Tally, T]> {
     const { watched = [], listers = [], compactionMs } = this.#workload;
     const apiServer = (n: number): ApiServer => apiServers[n % apiServers.length] as ApiServer;
     let tally = new Tally(Infinity);
+    const [revision = 0] = await Promise.all(apiServers.map(({ port }) => withClient(port, revisionOnceCaughtUp)));
     const informers = apiServers.flatMap((each) =>
       watched.map(
-        (resource) => new Informer(each.client(resource), resource, this.#writer.ledger(resource), () => tally),
+        (resource) =>
+          new Informer(each.client(resource), resource, this.#writer.ledger(resource), revision, () => tally),
       ),
     );
     await Promise.all(informers.map(({ created }) => created));
@@ -88,17 +108,27 @@ export class OpenLoop {
     const startMs = performance.now();
     tally = new Tally(startMs + phase.warmupMs, phase.durationMs);
     const until = (atMs: number): Promise<void> => sleep(Math.max(0, atMs - performance.now()), undefined, { signal });
+    const delays: Running['delays'] = () => {
+      const nowMs = performance.now();
+      const watchLagMs = Math.max(0, ...informers.map((informer) => informer.lagMs(nowMs)));
+      return { writeDelayMs: this.#writer.delayMs(nowMs), watchLagMs };
+    };
+    /** Resolves when a phase without a fixed duration ends. */
+    const ended = Promise.withResolvers<'ended'>();
     /** A task that overruns its interval delays the next one. The first always runs. */
     const every = async (firstMs: number, intervalMs: number, task: (n: number) => Promise<void>): Promise<void> => {
       for (let n = 0; n === 0 || Math.max(firstMs + n * intervalMs, performance.now()) < tally.endMs - TICK_MS; n++) {
-        await until(firstMs + n * intervalMs);
+        if ((await Promise.race([until(firstMs + n * intervalMs), ended.promise])) === 'ended') return;
         await task(n);
       }
     };
     const [measured] = await Promise.all([
       until(tally.measuredFromMs).then(async () => {
-        const result = await measure(tally);
-        if (phase.durationMs === undefined) tally.endMs = performance.now();
+        const result = await measure(tally, { apiServers, watched, delays });
+        if (phase.durationMs === undefined) {
+          tally.endMs = performance.now();
+          ended.resolve('ended');
+        }
         return result;
       }),
       this.#write(apiServer, phase, tally, signal),
@@ -156,6 +186,17 @@ export class OpenLoop {
       await client.compact({ revision });
     } catch (error) {
       tally.failWith('compactions', error);
+    }
+  }
+}
+
+/** A member may still be applying writes of the previous phase whose deadlines have passed. A linearizable read waits for that. */
+async function revisionOnceCaughtUp(client: Client): Promise<number> {
+  for (; ; await sleep(RETRY_MS)) {
+    try {
+      return await client.revision();
+    } catch (error) {
+      if (!(error instanceof CallError && error.status === UNAVAILABLE)) throw error;
     }
   }
 }

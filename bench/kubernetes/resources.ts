@@ -20,10 +20,14 @@ export interface Resource {
 
 export type Resources = Readonly<Record<'pods' | 'nodes' | 'leases' | 'events', Resource>>;
 
-export function resourcesOf({ nodes, pods }: Profile, objectBytes: number): Resources {
+export function resourcesOf(
+  { nodes, nodeObjects = nodes, pods }: Profile,
+  podBytes: number,
+  nodeBytes = podBytes,
+): Resources {
   return {
-    pods: resource(namespacedKeys('pods'), objectBytes, pods),
-    nodes: resource(new KeySpace('/registry/minions/', nodeName), objectBytes, nodes),
+    pods: resource(namespacedKeys('pods'), podBytes, pods),
+    nodes: resource(new KeySpace('/registry/minions/', nodeName), nodeBytes, nodeObjects),
     leases: resource(new KeySpace('/registry/leases/kube-node-lease/', nodeName), LEASE_BYTES, nodes),
     events: resource(namespacedKeys('events'), EVENT_BYTES, 0),
   };

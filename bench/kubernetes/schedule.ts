@@ -11,6 +11,10 @@ const POD_STEP_MS = 500;
 /** The golden ratio's fraction: its multiples spread evenly over [0, 1). */
 const STAGGER = 0.618_034;
 
+/** The stores of a cluster that keeps its Leases and its Events apart from the rest. */
+export const SHARES = ['leases', 'events', 'rest'] as const;
+export type Share = (typeof SHARES)[number];
+
 /** Writes of one kind at a fixed rate. */
 export interface Series {
   readonly resource: Resource;
@@ -56,6 +60,15 @@ export class Schedule {
   }
 }
 
+/** The series of one store. Without their pods, events need no delay. */
+export function shareOf(series: readonly Series[], { leases, events }: Resources, share: Share): Series[] {
+  const storeOf = ({ resource }: Series): Share =>
+    resource === leases ? 'leases' : resource === events ? 'events' : 'rest';
+  return series
+    .filter((one) => storeOf(one) === share)
+    .map((one) => (share === 'events' ? { ...one, delayMs: 0 } : one));
+}
+
 /**
  * Every node renews its lease and updates its status. The nth replacement deletes a random old pod and creates pod `pods + n`,
  * which then gets four updates and four events.
@@ -71,7 +84,7 @@ export function kubernetesSeries(profile: Profile, { pods, nodes, leases, events
   ]);
   return [
     { resource: leases, perSecond: profile.nodes / LEASE_INTERVAL_SECONDS, object: node },
-    { resource: nodes, perSecond: profile.nodes / NODE_INTERVAL_SECONDS, object: node },
+    { resource: nodes, perSecond: profile.nodes / NODE_INTERVAL_SECONDS, object: (n) => n % nodes.preloaded },
     // Once all preloaded pods are gone, the oldest pod is next.
     { resource: pods, perSecond, isDelete: true, object: (n) => victims[n] ?? n },
     { resource: pods, perSecond, object: newPod },

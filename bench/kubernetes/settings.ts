@@ -1,4 +1,5 @@
 /** The profiles of the Kubernetes workload, and the settings that follow from the command line. */
+import type { Contender } from '../servers/server.ts';
 import type { KubernetesSizes } from '../sizes.ts';
 
 export interface FloodSize {
@@ -10,6 +11,8 @@ export interface FloodSize {
 
 export interface Profile {
   readonly nodes: number;
+  /** The node objects in the store, over which all nodes' updates are spread. Default: `nodes`. */
+  readonly nodeObjects?: number;
   readonly pods: number;
   readonly podsReplacedPerSecond: number;
 }
@@ -21,7 +24,10 @@ export const PROFILES: readonly [Profile, ...Profile[]] = [
   { nodes: 100_000, pods: 900_000, podsReplacedPerSecond: 500 },
 ];
 
-export const DEFAULT_OBJECT_BYTES = 5000;
+export const DISTURBANCE_NAMES = ['leader', 'follower', 'api-server', 'disk', 'restart', 'relist'] as const;
+export type DisturbanceName = (typeof DISTURBANCE_NAMES)[number];
+
+const DEFAULT_OBJECT_BYTES = 5000;
 /** High enough that no run reaches it. */
 export const RAISED_QUOTA_FLAG = `--quota-backend-bytes=${100 * 2 ** 30}`;
 
@@ -49,6 +55,19 @@ export interface KubernetesOptions {
   readonly floodBatch?: number | undefined;
   readonly floodQuota?: string | undefined;
   readonly churnSeconds?: number | undefined;
+  /** Writes per second. The capacity of a server without an entry is searched for. */
+  readonly capacity?: Readonly<Partial<Record<Contender, number>>> | undefined;
+  readonly disturbances?: readonly DisturbanceName[] | undefined;
+}
+
+/** What the shape of production adds, besides mutual TLS and larger objects. */
+export interface Shape {
+  readonly apiServers: number;
+  /** Between members. */
+  readonly roundTripMs: number;
+  readonly deadlineMs: number;
+  /** A rate at which a watcher falls further behind is above the capacity. */
+  readonly watchLagMsMax: number;
 }
 
 export interface Settings extends KubernetesSizes {
@@ -58,8 +77,11 @@ export interface Settings extends KubernetesSizes {
   readonly loadFactor: number;
   /** Whether to sample quorate's event loop, which costs its main thread CPU time. */
   readonly loopDelay: boolean;
-  /** The size of a pod or node object. */
+  /** The size of a pod. The name of a case states it unless it is the default. */
   readonly objectBytes: number;
+  readonly defaultObjectBytes: number;
+  readonly nodeBytes: number;
+  readonly shape?: Shape;
   readonly diskLimit: 'off' | 'on' | 'both';
   readonly lists: boolean;
   readonly memoryGB: number | undefined;
@@ -94,6 +116,8 @@ export function settingsOf(sizes: KubernetesSizes, options: KubernetesOptions): 
     loopDelay: options.loopDelay ?? isSmoke,
     churnMs: toMs(options.churnSeconds, sizes.churnMs),
     objectBytes: options.objectBytes ?? DEFAULT_OBJECT_BYTES,
+    defaultObjectBytes: DEFAULT_OBJECT_BYTES,
+    nodeBytes: options.objectBytes ?? DEFAULT_OBJECT_BYTES,
     diskLimit: options.diskLimit ?? 'both',
     lists: options.lists ?? true,
     memoryGB: options.memoryGB,

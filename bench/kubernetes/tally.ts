@@ -23,6 +23,8 @@ export class Tally {
     compactions: new Map(),
   };
   scheduledWrites = 0;
+  /** The values of the writes that `acknowledgedPerSecond` counts. */
+  payloadBytes = 0;
   cancelledWatchers = 0;
   /** The longest time from the acknowledgement of a write until a watcher had its event or was cancelled. */
   watchLagMs = 0;
@@ -44,10 +46,12 @@ export class Tally {
     return (this.#acknowledged * 1000) / this.durationMs;
   }
 
-  acknowledge(dueMs: number): void {
+  acknowledge(dueMs: number, valueBytes = 0): void {
     this.record(this.writes, dueMs);
     const nowMs = performance.now();
-    if (nowMs >= this.measuredFromMs && nowMs <= this.endMs) this.#acknowledged++;
+    if (nowMs < this.measuredFromMs || nowMs > this.endMs) return;
+    this.#acknowledged++;
+    this.payloadBytes += valueBytes;
   }
 
   recordBacklog(pending: number, atMs: number): void {

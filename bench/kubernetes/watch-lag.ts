@@ -16,11 +16,16 @@ export class WatchLag {
     return nowMs - sinceMs;
   }
 
+  currentMs(nowMs: number): number {
+    // A new watch skips the revisions before its start, so these were never due.
+    for (const [revision, sinceMs] of this.#acknowledgedMs) if (revision > this.#received) return nowMs - sinceMs;
+    return 0;
+  }
+
   /** Returns the lag at the cancellation. The outstanding events will never arrive. */
   onCancelled(nowMs: number): number {
-    // A new watch skips the revisions before its start, so these were never due.
-    const [, sinceMs = nowMs] = [...this.#acknowledgedMs].find(([revision]) => revision > this.#received) ?? [];
+    const lagMs = this.currentMs(nowMs);
     this.#acknowledgedMs.clear();
-    return nowMs - sinceMs;
+    return lagMs;
   }
 }

@@ -41,11 +41,18 @@ export class Writer {
   readonly #ledgers = new Map<Resource, Ledger>();
   readonly #random = seededRandom(2);
   readonly #pool = Buffer.from(valueOf(POOL_BYTES, this.#random));
-  #pending = 0;
+  /** In the order of their scheduled times. */
+  readonly #pending = new Set<{ readonly dueMs: number }>();
   #error: unknown;
 
   get pending(): number {
-    return this.#pending;
+    return this.#pending.size;
+  }
+
+  /** How long the oldest pending write has waited. */
+  delayMs(nowMs: number): number {
+    const [oldest] = this.#pending;
+    return oldest === undefined ? 0 : nowMs - oldest.dueMs;
   }
 
   ledger(resource: Resource): Ledger {
@@ -58,11 +65,12 @@ export class Writer {
   issue(client: Client, write: Write, dueMs: number, tally: Tally): void {
     if (this.#error !== undefined) throw this.#error;
     tally.scheduledWrites++;
-    if (this.#pending >= PENDING_MAX) {
+    if (this.pending >= PENDING_MAX) {
       tally.fail('writes', `not sent, because ${PENDING_MAX} writes were pending`);
       return;
     }
-    this.#pending++;
+    const entry = { dueMs };
+    this.#pending.add(entry);
     const { pending } = this.ledger(write.resource);
     const send = (): Promise<void> => this.#send(client, write, dueMs, tally);
     const done: Promise<void> = (pending.get(write.object)?.then(send) ?? send())
@@ -70,7 +78,7 @@ export class Writer {
         this.#error ??= error;
       })
       .then(() => {
-        this.#pending--;
+        this.#pending.delete(entry);
         if (pending.get(write.object) === done) pending.delete(write.object);
       });
     pending.set(write.object, done);
@@ -98,7 +106,7 @@ export class Writer {
         }
         resource.revisions.set(object, found);
       }
-      tally.acknowledge(dueMs);
+      tally.acknowledge(dueMs, write.isDelete ? 0 : resource.valueBytes);
     } catch (error) {
       uncertain.add(object);
       tally.failWith('writes', error);
@@ -116,7 +124,7 @@ export class Writer {
     const request = isDelete
       ? guardedDelete(key, seen)
       : guardedPut(key, this.#value(resource, dueMs), seen, resource.lease);
-    const { succeeded, header } = decodeTxnResponse(await client.unary(PATH.txn, encodeTxnRequest(request)));
+    const { succeeded, header } = decodeTxnResponse(await client.unary(PATH.txn, encodeTxnRequest(request), dueMs));
     if (!succeeded || header === undefined) return false;
     if (isDelete) resource.revisions.delete(object);
     else resource.revisions.set(object, header.revision);

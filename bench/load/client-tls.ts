@@ -1,4 +1,4 @@
-/** The TLS settings that all client connections of a run share. */
+/** The TLS settings that all client connections of a case share. */
 
 /** PEM. `cert` and `key` are for mutual TLS. */
 export interface ClientTls {
@@ -9,7 +9,7 @@ export interface ClientTls {
 
 let settings: ClientTls | undefined;
 
-export function useTls(tls: ClientTls): void {
+export function useTls(tls: ClientTls | undefined): void {
   settings = tls;
 }
 

@@ -1,6 +1,6 @@
 import * as rpc from '#core/gen/rpc.ts';
 import type { CallHandler, ClientStream } from './client-stream.ts';
-import { Connection, type FlowControl } from './connection.ts';
+import { Connection, type FlowControl, RESET_WITH_CANCEL } from './connection.ts';
 import { grpcFrame } from './grpc-frame.ts';
 
 export const PATH = {
@@ -21,6 +21,10 @@ export const PATH = {
   memberAdd: '/etcdserverpb.Cluster/MemberAdd',
 } as const;
 
+/** grpc-status. */
+const DEADLINE_EXCEEDED = 4;
+export const UNAVAILABLE = 14;
+
 /** A call that did not end with grpc-status 0. */
 export class CallError extends Error {
   override readonly name = 'CallError';
@@ -37,34 +41,81 @@ export class CallError extends Error {
 
 /** Promise-based calls on one connection, for what a case does besides its load. */
 export class Client {
-  readonly connection: Connection;
+  #connection: Connection;
+  readonly #open: () => Promise<Connection>;
+  readonly #deadlineMs: number | undefined;
+  /** Defined between disconnect() and reconnect(). */
+  #outage: PromiseWithResolvers<void> | undefined;
 
-  static async open(port: number, flowControl?: FlowControl): Promise<Client> {
-    return new Client(await Connection.open(port, flowControl));
+  /** `deadlineMs` is the time that each unary call may take. Default: no limit. */
+  static async open(port: number, flowControl?: FlowControl, deadlineMs?: number): Promise<Client> {
+    const open = (): Promise<Connection> => Connection.open(port, flowControl);
+    return new Client(await open(), open, deadlineMs);
   }
 
-  private constructor(connection: Connection) {
-    this.connection = connection;
+  private constructor(connection: Connection, open: () => Promise<Connection>, deadlineMs: number | undefined) {
+    this.#connection = connection;
+    this.#open = open;
+    this.#deadlineMs = deadlineMs;
+  }
+
+  get connection(): Connection {
+    return this.#connection;
+  }
+
+  /** Resolves at the reconnection. Undefined while the client is connected. */
+  get reconnected(): Promise<void> | undefined {
+    return this.#outage?.promise;
   }
 
   close(): void {
     this.connection.close();
   }
 
-  /** Sends an encoded request and returns the encoded response. */
-  unary(path: string, message: Uint8Array): Promise<Uint8Array> {
+  /** For an intended loss of the server. Calls in flight fail, and later unary calls wait, as in etcd's Go client. */
+  disconnect(): void {
+    this.#outage = Promise.withResolvers();
+    this.connection.abort(UNAVAILABLE, 'in flight when the member ended');
+  }
+
+  async reconnect(): Promise<void> {
+    this.#connection = await this.#open();
+    this.#outage?.resolve();
+    this.#outage = undefined;
+  }
+
+  /** Sends an encoded request and returns the encoded response. The deadline counts from `sinceMs`, or from now. */
+  unary(path: string, message: Uint8Array, sinceMs?: number): Promise<Uint8Array> {
+    if (this.#outage !== undefined) {
+      const waitingSinceMs = sinceMs ?? performance.now();
+      return this.#outage.promise.then(() => this.unary(path, message, waitingSinceMs));
+    }
     return new Promise((resolve, reject) => {
+      const { connection } = this;
+      const spentMs = sinceMs === undefined ? 0 : Math.floor(performance.now() - sinceMs);
+      const timeoutMs = this.#deadlineMs === undefined ? undefined : this.#deadlineMs - spentMs;
+      const expired = (): CallError => new CallError(path, DEADLINE_EXCEEDED, 'deadline exceeded');
+      if (timeoutMs !== undefined && timeoutMs <= 0) throw expired();
       let response: Uint8Array | undefined;
-      this.connection.call(path, grpcFrame(message), {
+      const handler: CallHandler = {
         collect: true,
         onMessage: (bytes) => {
           response = Uint8Array.from(bytes);
         },
         onEnd: (status, text) => {
+          clearTimeout(timer);
           if (status === 0 && response !== undefined) resolve(response);
+          // At the deadline, grpc-go resets the stream instead of sending a status.
+          else if (timeoutMs !== undefined && text === RESET_WITH_CANCEL) reject(expired());
           else reject(new CallError(path, status, status === 0 ? 'no response' : text));
         },
-      });
+      };
+      const stream = connection.call(path, grpcFrame(message), handler, timeoutMs);
+      const onDeadline = (): void => {
+        connection.cancel(stream);
+        reject(expired());
+      };
+      const timer = timeoutMs === undefined ? undefined : setTimeout(onDeadline, timeoutMs);
     });
   }
 

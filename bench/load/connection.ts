@@ -39,6 +39,7 @@ export class Connection {
   readonly #unsent: Unsent[] = [];
   #nextStreamId = 1;
   #flushing = false;
+  #isPaused = false;
   /** Begins with the #partialBytes of an incomplete frame, followed by space for the next read. */
   readonly #joined = Buffer.allocUnsafeSlow(2 * READ_BUFFER_BYTES);
   #partialBytes = 0;
@@ -99,22 +100,22 @@ export class Connection {
     this.#flushSoon();
   }
 
-  /** Starts a call with one request. `body` is a gRPC frame (see grpcFrame). */
-  call(path: string, body: Uint8Array, handler: CallHandler): ClientStream {
-    const stream = this.open(path, handler);
+  /** Starts a call with one request. `body` is a gRPC frame (see grpcFrame). `timeoutMs` only informs the server. */
+  call(path: string, body: Uint8Array, handler: CallHandler, timeoutMs?: number): ClientStream {
+    const stream = this.open(path, handler, timeoutMs);
     this.send(stream, body, true);
     return stream;
   }
 
   /** A call whose requests follow with send(). */
-  open(path: string, handler: CallHandler): ClientStream {
+  open(path: string, handler: CallHandler, timeoutMs?: number): ClientStream {
     if (this.#failure !== undefined) throw this.#failure;
     const id = this.#nextStreamId;
     if (id > STREAM_ID_MAX) throw new Error('this connection has had 2^30 streams');
     this.#nextStreamId += 2;
     const stream = new ClientStream(id, handler, this.#initialSendWindow);
     this.#streams.set(id, stream);
-    const block = this.#headers.block(path);
+    const block = this.#headers.block(path, timeoutMs);
     this.#out.frame(FRAME.headers, FLAG.endHeaders, id, block.length);
     this.#out.bytes(block);
     this.#flushSoon();
@@ -133,6 +134,23 @@ export class Connection {
     this.#out.frame(FRAME.rstStream, 0, stream.id, 4);
     this.#out.uint32(CANCEL);
     this.#flushSoon();
+  }
+
+  /** Neither reads nor writes until resume(), like a stopped process. */
+  pause(): void {
+    this.#isPaused = true;
+    this.#socket.pause();
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.#socket.resume();
+    this.#flushSoon();
+  }
+
+  /** Closes the connection, and ends its calls with this status. */
+  abort(status: number, text: string): void {
+    this.#fail(new Error(text), status);
   }
 
   close(): void {
@@ -165,7 +183,8 @@ export class Connection {
     for (let i = 0; i < this.#unsent.length;) {
       const unsent = this.#unsent[i] as Unsent;
       if (this.#sendWindow <= 0) break;
-      if (!stuck.has(unsent.stream) && this.#sendSome(unsent)) {
+      const hasEnded = !this.#streams.has(unsent.stream.id);
+      if (hasEnded || (!stuck.has(unsent.stream) && this.#sendSome(unsent))) {
         this.#unsent.splice(i, 1);
       } else {
         stuck.add(unsent.stream);
@@ -180,7 +199,7 @@ export class Connection {
     this.#flushing = true;
     queueMicrotask(() => {
       this.#flushing = false;
-      if (this.#failure === undefined) this.#out.writeTo(this.#socket);
+      if (this.#failure === undefined && !this.#isPaused) this.#out.writeTo(this.#socket);
     });
   }
 
@@ -216,7 +235,7 @@ export class Connection {
         this.#onHeaders(flags, id, payload);
         return;
       case FRAME.rstStream:
-        this.#end(id, STATUS_UNKNOWN, `reset by the server with code ${payload.readUInt32BE(0)}`);
+        this.#end(id, STATUS_UNKNOWN, resetText(payload.readUInt32BE(0)));
         return;
       case FRAME.settings:
         if ((flags & FLAG.ack) === 0) this.#onSettings(payload);
@@ -316,14 +335,20 @@ export class Connection {
     this.#flushSoon();
   }
 
-  #fail(error: Error): void {
+  #fail(error: Error, status = STATUS_UNKNOWN): void {
     if (this.#failure !== undefined) return;
     this.#failure = error;
     this.#socket.destroy();
     const streams = [...this.#streams.values()];
     this.#streams.clear();
-    for (const stream of streams) stream.handler.onEnd(STATUS_UNKNOWN, error.message);
+    for (const stream of streams) stream.handler.onEnd(status, error.message);
   }
 }
 
 const CANCEL = 8;
+
+function resetText(code: number): string {
+  return `reset by the server with code ${code}`;
+}
+
+export const RESET_WITH_CANCEL = resetText(CANCEL);

@@ -11,6 +11,7 @@ const SCHEME_HTTP = 0x86;
 /** Static names by their index. */
 const NAME = { authority: 1, path: 4, contentType: 31, userAgent: 58 } as const;
 const LITERAL_INDEXED = 0x40;
+const LITERAL_NOT_INDEXED = 0x00;
 const LENGTH_MAX = 126;
 
 /** Encodes the header blocks of one connection. They must be sent in the order in which they were encoded. */
@@ -23,13 +24,18 @@ export class HeaderEncoder {
     this.#authority = authority;
   }
 
-  block(path: string): Uint8Array {
+  block(path: string, timeoutMs?: number): Uint8Array {
     const out = [METHOD_POST, SCHEME_HTTP];
     this.#header(out, ':path', path, NAME.path);
     this.#header(out, ':authority', this.#authority, NAME.authority);
     this.#header(out, 'content-type', 'application/grpc', NAME.contentType);
     this.#header(out, 'te', 'trailers', undefined);
     this.#header(out, 'user-agent', 'quorate-bench', NAME.userAgent);
+    if (timeoutMs !== undefined) {
+      out.push(LITERAL_NOT_INDEXED);
+      pushString(out, 'grpc-timeout');
+      pushString(out, `${timeoutMs}m`);
+    }
     return Uint8Array.from(out);
   }
 

@@ -42,7 +42,7 @@ export async function preload(port: number, wanted: Preload): Promise<void> {
       numbers.push(number);
       puts.push([keys.key(number), values[next % VALUES] as Uint8Array]);
     }
-    const response = await sendUntilAdmitted(client, encodeTxnRequest(putsOf(puts, lease)));
+    const response = await sendUntilAdmitted(client, PATH.txn, encodeTxnRequest(putsOf(puts, lease)));
     if (onWritten === undefined) return;
     const revision = decodeTxnResponse(response).header?.revision ?? 0;
     for (const number of numbers) onWritten(number, revision);
@@ -61,11 +61,11 @@ export async function preload(port: number, wanted: Preload): Promise<void> {
   }
 }
 
-/** A preload overloads the server on purpose. A txn that was refused for that reason has not been applied. */
-async function sendUntilAdmitted(client: Client, txn: Uint8Array): Promise<Uint8Array> {
+/** A preload overloads the server on purpose. A write that was refused for that reason has not been applied. */
+export async function sendUntilAdmitted(client: Client, path: string, request: Uint8Array): Promise<Uint8Array> {
   for (; ; await sleep(RETRY_MS)) {
     try {
-      return await client.unary(PATH.txn, txn);
+      return await client.unary(path, request);
     } catch (error) {
       if (!(error instanceof CallError && error.text.includes('too many requests'))) throw error;
     }

@@ -11,6 +11,14 @@ type Goal = { readonly case: RegExp; readonly name: RegExp } & (
 );
 
 const GOALS: readonly Goal[] = [
+  { case: /^production/, name: /^half load: write p(50|99)$/, timesEtcd: 1 },
+  { case: /^production/, name: /^(half load: failed writes|overload: cancelled watchers)$/, max: 0 },
+  { case: /^production/, name: /^overload: greatest watch lag$/, max: 3 },
+  { case: /^disturbance/, name: /(paused|undisturbed|again): failed writes$/, max: 0 },
+  { case: /^disturbance/, name: /: (cancelled watchers|not normal at the end)$/, max: 0 },
+  { case: /^disturbance/, name: /: until normal$/, max: 10 },
+  { case: /^kubernetes-5k-(15|40)000-b/, name: /^device bytes per payload byte$/, timesEtcd: 1.2 },
+  { case: /^kubernetes-5k-3-members$/, name: /peak anonymous memory$/, max: 400 },
   { case: /^kubernetes-(5|30)k/, name: /(^|: )failed writes$/, max: 0 },
   { case: /^kubernetes-5k$/, name: /^device write requests$/, timesEtcd: 1.2 },
   { case: /^kubernetes-5k$/, name: /^device write bytes$/, timesEtcd: 1.5 },

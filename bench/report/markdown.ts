@@ -1,7 +1,7 @@
 import type { Results, Row, Figure } from './results.ts';
 import { verdictOf, verdictText } from './verdict.ts';
 
-const COUNTS: ReadonlySet<string> = new Set(['requests', 'watchers']);
+const COUNTS: ReadonlySet<string> = new Set(['requests', 'watchers', 'runs']);
 
 /** Renders the results as Markdown: the conditions, the table and the missed goals. */
 export function markdown(results: Results): string {
@@ -16,7 +16,9 @@ export function markdown(results: Results): string {
   if (missed.length > 0) {
     lines.push('', 'Goals missed:', '');
     for (const row of missed) {
-      lines.push(`- ${row.case}, ${row.name}: ${amount(judged(row))} ${row.unit}, goal ${row.limit} ${row.unit}`);
+      lines.push(
+        `- ${row.case}, ${row.name}: ${numberIn(row.unit, judged(row))} ${row.unit}, goal ${row.limit} ${row.unit}`,
+      );
     }
   }
   if (results.failures.length > 0) {
@@ -78,11 +80,13 @@ export function withConditions(label: string, { conditions }: Row): string {
 /** The median, and the range of the rounds if they differ. */
 export function figureCell(figure: Figure | undefined, { unit }: Row): string {
   if (figure === undefined) return '–';
-  const [median, min, max] = [figure.median, figure.min, figure.max].map((value) =>
-    COUNTS.has(unit) ? value.toLocaleString('en') : amount(value),
-  );
+  const [median, min, max] = [figure.median, figure.min, figure.max].map((value) => numberIn(unit, value));
   const middle = unit === '/s' || unit === '%' ? `${median}${unit}` : `${median} ${unit}`;
   return min === max ? middle : `${middle} (${min}–${max})`;
+}
+
+function numberIn(unit: string, value: number): string {
+  return COUNTS.has(unit) ? value.toLocaleString('en') : amount(value);
 }
 
 /** Formats a value with at least three significant digits, and no meaningless ones. */

@@ -1,13 +1,17 @@
 /** Members of one cluster under measurement, all on this machine. */
 import { join } from 'node:path';
 import { Cluster as BaseCluster, type MemberStatus } from '../../test/support/cluster.ts';
+import { freePort } from '../../test/support/free-port.ts';
 import { Client } from '../load/client.ts';
+import { Link } from './link.ts';
 import { type MemberPlace, newPlace, Server, type ServerSpec, type StartOptions } from './server.ts';
 
 /** How to start the member with this number, counted from 0. */
 export type ClusterOptions = (member: number) => Pick<StartOptions, 'probe' | 'flags' | 'wrapper'>;
 
 export class Cluster extends BaseCluster<Server> {
+  /** Carries the traffic between the members, if they are apart. */
+  readonly link: Link | undefined;
   readonly #options: ClusterOptions;
   readonly #spec: ServerSpec;
   readonly #dir: string;
@@ -20,17 +24,33 @@ export class Cluster extends BaseCluster<Server> {
     dir: string,
     count: number,
     options: ClusterOptions = () => ({}),
+    roundTripMs = 0,
   ): Promise<Cluster> {
     const places: MemberPlace[] = [];
     for (let i = 1; i <= count; i++) places.push(await newPlace(`bench${i}`, spec.hasSecurePeers));
     const initialCluster = places.map((place) => place.initialCluster).join(',');
-    const members = places.map((place) => ({ ...place, initialCluster }));
-    const cluster = new Cluster(spec, dir, members, options);
+    const isApart = count > 1 && roundTripMs > 0;
+    const members: (MemberPlace & { listenPeerPort: number })[] = [];
+    for (const place of places)
+      members.push({ ...place, initialCluster, listenPeerPort: isApart ? await freePort() : place.peerPort });
+    const routes = members.map(({ peerPort, listenPeerPort }) => ({
+      listenPort: peerPort,
+      targetPort: listenPeerPort,
+    }));
+    const link = isApart ? await Link.open(dir, roundTripMs, routes) : undefined;
+    const cluster = new Cluster(spec, dir, members, options, link);
     return cluster.bootstrap(() => Promise.all(members.map((_, i) => cluster.startMember(i))));
   }
 
-  private constructor(spec: ServerSpec, dir: string, places: readonly MemberPlace[], options: ClusterOptions) {
+  private constructor(
+    spec: ServerSpec,
+    dir: string,
+    places: readonly MemberPlace[],
+    options: ClusterOptions,
+    link: Link | undefined,
+  ) {
     super();
+    this.link = link;
     this.#options = options;
     this.#spec = spec;
     this.#dir = dir;
@@ -74,5 +94,6 @@ export class Cluster extends BaseCluster<Server> {
 
   async stop(): Promise<void> {
     await Promise.all(this.running.map((member) => member.kill()));
+    this.link?.close();
   }
 }

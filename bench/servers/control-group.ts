@@ -1,4 +1,6 @@
 /** A control group that limits the CPU time, the memory or the disk of what runs in it, as Kubernetes or a cloud disk does. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -63,6 +65,25 @@ export class ControlGroup {
   /** Replaces the limit that the group was created with, also while processes run in it. */
   set(limit: Limit): void {
     for (const [file, value] of filesOf(limit, IS_UNIFIED)) writeFileSync(join(this.#dir, file), value, { flag: 'r+' });
+  }
+
+  /**
+   * Sets `limit` during `work`, and then `after`. A shell sets the latter when its input closes, and so even if this process
+   * is killed: writes that stay held back can stall the file system's journal for everyone.
+   */
+  async setDuring(limit: Limit, after: Limit, work: () => Promise<void>): Promise<void> {
+    const writes = filesOf(after, IS_UNIFIED).map(([file, value]) => `echo ${value} > ${join(this.#dir, file)}`);
+    const shell = spawn('sh', ['-c', `read _; ${writes.join(' && ')}`], { stdio: ['pipe', 2, 2], detached: true });
+    await once(shell, 'spawn');
+    const exited = once(shell, 'exit');
+    try {
+      this.set(limit);
+      await work();
+    } finally {
+      shell.stdin?.end();
+    }
+    const [code] = await exited;
+    if (code !== 0) throw new Error(`the limit of ${this.#dir} was not restored`);
   }
 
   /** The writes charged to a group with a disk limit. cgroup v1 neither charges nor limits the kernel's background writeback. */

@@ -1,17 +1,32 @@
-/** TLS for all connections of a run, those between members too. */
+/** TLS for all connections of a case, those between members too. */
 import type { CertificateFolder } from '../../test/support/certificates.ts';
 import { useTls } from '../load/client-tls.ts';
+import type { ServerSpec } from './server.ts';
 
-/** Enables TLS for all later clients, and returns the flags that servers need. */
-export async function secure(certificates: CertificateFolder, isMutual: boolean): Promise<readonly string[]> {
-  const authority = await certificates.authority('bench');
-  const issued = await authority.issue('server');
-  const { cert, key } = await authority.issue('kube-apiserver-etcd-client', { usages: ['client'] });
-  useTls({ ca: authority.cert, ...(isMutual && { cert, key }) });
-  return [
-    `--cert-file=${issued.certFile}`,
-    `--key-file=${issued.keyFile}`,
-    ...(isMutual ? ['--client-cert-auth', `--trusted-ca-file=${authority.caFile}`] : []),
-    ...authority.peerFlags(issued),
-  ];
+export type TlsMode = 'off' | 'server' | 'mutual';
+
+/** Returns a function that sets the mode for all later clients, and adds it to the servers. Certificates are issued on demand. */
+export function tlsSwitch(
+  certificates: CertificateFolder,
+): (specs: readonly ServerSpec[], mode: TlsMode) => Promise<readonly ServerSpec[]> {
+  const issue = async () => {
+    const authority = await certificates.authority('bench');
+    const server = await authority.issue('server');
+    return { authority, server, client: await authority.issue('kube-apiserver-etcd-client', { usages: ['client'] }) };
+  };
+  let issued: ReturnType<typeof issue> | undefined;
+  return async (specs, mode) => {
+    useTls(undefined);
+    if (mode === 'off') return specs;
+    const { authority, server, client } = await (issued ??= issue());
+    const isMutual = mode === 'mutual';
+    useTls({ ca: authority.cert, ...(isMutual && { cert: client.cert, key: client.key }) });
+    const flags = [
+      `--cert-file=${server.certFile}`,
+      `--key-file=${server.keyFile}`,
+      ...(isMutual ? ['--client-cert-auth', `--trusted-ca-file=${authority.caFile}`] : []),
+      ...authority.peerFlags(server),
+    ];
+    return specs.map((spec) => ({ ...spec, flags, hasSecurePeers: true }));
+  };
 }

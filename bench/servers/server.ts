@@ -45,6 +45,8 @@ export interface MemberPlace {
   readonly name: string;
   readonly port: number;
   readonly peerPort: number;
+  /** Where the member listens, if a link leads there from `peerPort`. */
+  readonly listenPeerPort?: number;
   /** As --initial-cluster takes it. */
   readonly initialCluster: string;
   /** The member joins a running cluster as a learner, and counts as healthy once it serves serializable ranges. */
@@ -72,9 +74,10 @@ export class Server {
     const { dataDir, logFile, wrapper = [], flags = [] } = options;
     const probe = options.probe === true && spec.kind === 'quorate';
     const state = isLearner ? 'existing' : 'new';
+    const listenPeerUrl = peerUrlOf({ ...place, peerPort: place.listenPeerPort ?? place.peerPort });
     const startedMs = performance.now();
     const launched = new MemberProcess(
-      { name, dataDir, clientUrl: clientUrl(port), peerUrl: peerUrlOf(place), initialCluster, state },
+      { name, dataDir, clientUrl: clientUrl(port), peerUrl: peerUrlOf(place), listenPeerUrl, initialCluster, state },
       {
         command: [...wrapper, spec.file, ...spec.args(probe)],
         flags: [...(spec.flags ?? []), ...flags],
@@ -134,6 +137,11 @@ export class Server {
     await this.#loop?.reset();
     const result = await work();
     return [result, await this.#loop?.read()];
+  }
+
+  async pausedDuring(work: () => Promise<void>): Promise<void> {
+    process.kill(this.pid, 'SIGSTOP');
+    await work().finally(() => this.#process.child.kill('SIGCONT'));
   }
 
   stop(): Promise<void> {

@@ -8,35 +8,69 @@ import type { ServerSpec } from './server.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-/** Bundles the sources of a checkout as they are now, as for production, and runs them with that checkout's Node options. */
+/** Bundles the sources of a checkout as they are now, as for production. A package without sources runs as it was built. */
 export function quorateSpec(workDir: string, checkout = ROOT): ServerSpec {
-  const modules = join(checkout, 'node_modules');
-  if (!existsSync(modules)) throw new Error(`${checkout} has no node_modules: run npm ci there`);
   mkdirSync(workDir, { recursive: true });
-  // The bundle loads LMDB from the nearest node_modules.
-  if (!existsSync(join(workDir, 'node_modules'))) symlinkSync(modules, join(workDir, 'node_modules'));
-  const json = (path: string): unknown => JSON.parse(readFileSync(join(checkout, path), 'utf8'));
-  const nodeOptions = json('scripts/node-options.json') as string[];
+  const { bundle, version, nodeOptions, env } = hasSources(checkout) ? build(workDir, checkout) : prebuilt(checkout);
   // Loading TypeScript would add Node's type stripper to the server's memory.
   const probeFile = join(workDir, 'loop-probe.mjs');
   buildSync({ entryPoints: [join(import.meta.dirname, 'loop-probe.ts')], outfile: probeFile, format: 'esm' });
-  const bundle = join(workDir, 'quorate.mjs');
-  run(process.execPath, [join(checkout, 'scripts/build.ts'), `--outfile=${bundle}`]);
   return {
     contender: 'quorate',
     kind: 'quorate',
-    version: (json('package.json') as { version: string }).version,
+    version,
     file: process.execPath,
     args: (probe) => [...nodeOptions, ...(probe ? ['--import', probeFile] : []), bundle],
-    env: json('scripts/node-environment.json') as Record<string, string>,
+    env,
     tool: [process.execPath, ...nodeOptions, bundle],
   };
 }
 
-/** Its version is its commit, or the name of its folder if it has no history. */
+interface Build {
+  readonly bundle: string;
+  readonly version: string;
+  readonly nodeOptions: readonly string[];
+  readonly env: Readonly<Record<string, string>>;
+}
+
+function hasSources(checkout: string): boolean {
+  return existsSync(join(checkout, 'scripts/build.ts'));
+}
+
+function build(workDir: string, checkout: string): Build {
+  const modules = join(checkout, 'node_modules');
+  if (!existsSync(modules)) throw new Error(`${checkout} has no node_modules: run npm ci there`);
+  // The bundle loads LMDB from the nearest node_modules.
+  if (!existsSync(join(workDir, 'node_modules'))) symlinkSync(modules, join(workDir, 'node_modules'));
+  const json = (path: string): unknown => JSON.parse(readFileSync(join(checkout, path), 'utf8'));
+  const bundle = join(workDir, 'quorate.mjs');
+  run(process.execPath, [join(checkout, 'scripts/build.ts'), `--outfile=${bundle}`]);
+  return {
+    bundle,
+    version: (json('package.json') as { version: string }).version,
+    nodeOptions: json('scripts/node-options.json') as string[],
+    env: json('scripts/node-environment.json') as Record<string, string>,
+  };
+}
+
+/** The bundle's first line holds its environment and Node's options: `#!/usr/bin/env -S NAME=VALUE… node OPTION…`. */
+function prebuilt(dir: string): Build {
+  const bundle = join(dir, 'dist/quorate.mjs');
+  if (!existsSync(bundle)) throw new Error(`${dir} has neither quorate's sources nor dist/quorate.mjs`);
+  const [, variables, options] = /^#!\S+ -S (.*) node (.*)/.exec(readFileSync(bundle, 'utf8')) ?? [];
+  const { stdout } = spawnSync(process.execPath, [bundle, '--version'], { encoding: 'utf8' });
+  const version = /quorate Version: (\S+)/.exec(stdout)?.[1];
+  if (variables === undefined || options === undefined || version === undefined)
+    throw new Error(`${bundle} does not state its version and Node's options: use a checkout of that release`);
+  const env = Object.fromEntries(variables.split(' ').map((variable) => variable.split('=') as [string, string]));
+  return { bundle, version, nodeOptions: options.split(' '), env };
+}
+
+/** The version of a checkout is its commit, or the name of its folder if it has no history. */
 export function baselineSpec(workDir: string, checkout: string): ServerSpec {
-  const version = sourceCommit(checkout) || basename(checkout);
-  return { ...quorateSpec(join(workDir, 'baseline'), checkout), contender: 'baseline', version };
+  const spec = quorateSpec(join(workDir, 'baseline'), checkout);
+  const version = hasSources(checkout) ? sourceCommit(checkout) || basename(checkout) : spec.version;
+  return { ...spec, contender: 'baseline', version };
 }
 
 /** Sets the CPU affinity, so that the server also sizes its thread pools for one core. */

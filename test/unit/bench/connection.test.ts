@@ -1,11 +1,18 @@
-import { createServer, type Http2Server, type ServerHttp2Stream } from 'node:http2';
+import { once } from 'node:events';
+import {
+  constants,
+  createServer,
+  type Http2Server,
+  type IncomingHttpHeaders,
+  type ServerHttp2Stream,
+} from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { CallError, Client } from '../../../bench/load/client.ts';
 import { runClosedLoop } from '../../../bench/load/closed-loop.ts';
 import { grpcFrame } from '../../../bench/load/grpc-frame.ts';
 
-type Handler = (stream: ServerHttp2Stream, body: Buffer, path: string) => void;
+type Handler = (stream: ServerHttp2Stream, body: Buffer, path: string, headers: IncomingHttpHeaders) => void;
 
 const cleanups: (() => void)[] = [];
 afterEach(() => {
@@ -19,7 +26,7 @@ async function serve(handler: Handler): Promise<number> {
     const chunks: Buffer[] = [];
     stream.on('data', (chunk: Buffer) => chunks.push(chunk));
     stream.on('error', () => {});
-    stream.on('end', () => handler(stream, Buffer.concat(chunks), headers[':path'] ?? ''));
+    stream.on('end', () => handler(stream, Buffer.concat(chunks), headers[':path'] ?? '', headers));
   });
   server.on('session', (session) => cleanups.push(() => session.destroy()));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -27,8 +34,8 @@ async function serve(handler: Handler): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-async function open(port: number): Promise<Client> {
-  const client = await Client.open(port);
+async function open(port: number, deadlineMs?: number): Promise<Client> {
+  const client = await Client.open(port, 'large', deadlineMs);
   cleanups.push(() => client.close());
   return client;
 }
@@ -41,7 +48,7 @@ function respond(stream: ServerHttp2Stream, status: string, ...chunks: readonly 
   stream.end();
 }
 
-const echo: Handler = (stream, body) => respond(stream, '0', body);
+const echo = (stream: ServerHttp2Stream, body: Buffer): void => respond(stream, '0', body);
 
 describe("a call of the benchmark's gRPC client", () => {
   test('sends its message and gets the response, repeatedly on one connection', async () => {
@@ -49,7 +56,7 @@ describe("a call of the benchmark's gRPC client", () => {
     const client = await open(
       await serve((stream, body, path) => {
         paths.push(path);
-        echo(stream, body, path);
+        echo(stream, body);
       }),
     );
     for (let i = 0; i < 5; i++) {
@@ -186,4 +193,69 @@ describe('the closed-loop load generator', () => {
     const next = () => ({ kind: 'echo' as const, path: '/a/B', body, check });
     await expect(runClosedLoop({ ...shape, connections: [connection], next })).rejects.toThrow('not expected: hello');
   });
+});
+
+describe('a client with a deadline', () => {
+  const MESSAGE = Uint8Array.of(1);
+  const EXPIRED = { status: 4, text: 'deadline exceeded' };
+
+  test('sends the time that is left, and does not send a call that has none', async () => {
+    const timeouts: unknown[] = [];
+    const port = await serve((stream, body, _path, headers) => {
+      timeouts.push(headers['grpc-timeout']);
+      echo(stream, body);
+    });
+    const client = await open(port, 900_000);
+    await expect(client.unary('/a/B', MESSAGE, performance.now() - 900_001)).rejects.toMatchObject(EXPIRED);
+    await client.unary('/a/B', MESSAGE);
+    await client.unary('/a/B', MESSAGE, performance.now() - 400_001);
+    expect(timeouts).toEqual(['900000m', expect.stringMatching(/^4\d{5}m$/)]);
+  });
+
+  test('fails a call without a response', async () => {
+    const client = await open(await serve(() => {}), 20);
+    await expect(client.unary('/a/B', MESSAGE)).rejects.toMatchObject(EXPIRED);
+  });
+
+  test("takes the server's cancellation for the deadline", async () => {
+    const client = await open(await serve((stream) => stream.close(constants.NGHTTP2_CANCEL)), 900_000);
+    await expect(client.unary('/a/B', MESSAGE)).rejects.toMatchObject(EXPIRED);
+  });
+});
+
+test('an intended disconnection fails the calls in flight, and later calls wait for the reconnection', async () => {
+  const arrived = Promise.withResolvers<ServerHttp2Stream>();
+  const client = await open(
+    await serve((stream, body, path) => (path === '/a/Hang' ? arrived.resolve(stream) : echo(stream, body))),
+  );
+  const inFlight = client.unary('/a/Hang', Uint8Array.of(1)).catch((error: unknown) => error);
+  const closed = once(await arrived.promise, 'close');
+  client.disconnect();
+  const later = client.unary('/a/B', Uint8Array.of(2));
+  expect(await inFlight).toMatchObject({ status: 14 });
+  await closed;
+  await client.reconnect();
+  expect(await later).toEqual(Uint8Array.of(2));
+});
+
+test('a paused connection neither sends nor receives', async () => {
+  const streams: ServerHttp2Stream[] = [];
+  const arrived = Promise.withResolvers<void>();
+  const port = await serve((stream, body, path) => {
+    if (path === '/a/Hang') arrived.resolve();
+    else echo(stream, body);
+    if (path !== '/a/Other') streams.push(stream);
+  });
+  const [client, other] = [await open(port), await open(port)];
+  let responses = 0;
+  const first = client.unary('/a/Hang', Uint8Array.of(1)).then(() => responses++);
+  await arrived.promise;
+  client.connection.pause();
+  respond(streams[0] as ServerHttp2Stream, '0', grpcFrame(Uint8Array.of(1)));
+  const second = client.unary('/a/B', Uint8Array.of(2)).then(() => responses++);
+  for (let i = 0; i < 5; i++) await other.unary('/a/Other', Uint8Array.of(3));
+  expect([streams.length, responses]).toEqual([1, 0]);
+  client.connection.resume();
+  await Promise.all([first, second]);
+  expect([streams.length, responses]).toEqual([2, 2]);
 });
