@@ -158,7 +158,7 @@ describe('the closed-loop load generator', () => {
     let served = 0;
     const port = await serve((stream, received, path) => {
       served++;
-      echo(stream, received, path);
+      echo(stream, received);
     });
     const clients = [await open(port), await open(port)];
     const connections = clients.map(({ connection }) => connection);
@@ -174,7 +174,7 @@ describe('the closed-loop load generator', () => {
     let served = 0;
     const port = await serve((stream, received, path) => {
       if (++served === 20) respond(stream, '14');
-      else echo(stream, received, path);
+      else echo(stream, received);
     });
     const { connection } = await open(port);
     const load = runClosedLoop({
