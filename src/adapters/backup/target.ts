@@ -109,7 +109,7 @@ export function otherChoices(generations: readonly Generation[], target: Target,
 function whyNone(all: readonly Generation[], named: readonly Generation[], wanted: string): string {
   if (all.length === 0) return 'no backup found: check the URL, or list its contents with `quorate backups`';
   if (named.length === 0) return `there is no generation ${wanted}`;
-  return 'the first snapshot is not complete yet: nothing can be restored';
+  return 'the backup has no snapshot, so nothing can be restored: its first one is not complete yet, or was deleted';
 }
 
 /** From the last snapshot before the target. If the log after that snapshot has a gap, a revision beyond the gap is not held. */

@@ -122,7 +122,7 @@ export function checkFaultTolerance(facts: ClusterFacts): Findings {
   const [serving, hidden] = [reliable.length, votersIn(facts, 'hidden').length];
   const quorum = Math.floor(voters / 2) + 1;
   const count = `${serving} of ${voters} voters ${hidden > 0 ? 'are known to ' : ''}serve, and the quorum is ${quorum}`;
-  const evidence = `${count}: ${serving > quorum ? serving - quorum : 'none'} may fail`;
+  const evidence = serving < quorum ? count : `${count}: ${serving > quorum ? serving - quorum : 'none'} may fail`;
   const links = linkFindings(reliable);
   if (links.length > 0) {
     if (serving + hidden < voters) return [warning(count, BRING_BACK), ...links];

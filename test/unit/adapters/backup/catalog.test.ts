@@ -115,7 +115,7 @@ describe('choosing what to restore', () => {
 
   test('a generation without a snapshot is skipped', () => {
     expect(findTarget(catalog('s10', '2:l1-9'), {}).generation.name.number).toBe(1);
-    expect(() => findTarget(catalog('2:l1-9'), {})).toThrow('not complete yet');
+    expect(() => findTarget(catalog('2:l1-9'), {})).toThrow('not complete yet, or was deleted');
     expect(() => findTarget([], {})).toThrow('no backup found');
   });
 });

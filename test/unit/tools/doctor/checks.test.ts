@@ -266,5 +266,6 @@ describe('members that are down', () => {
     const advice = reportText(report).match(/(?<=next: ).*/g) ?? [];
     expect(advice[0]).toMatch(/^start or reconnect the missing voters.*Quorum loss.*inspect DIR --backup/);
     expect(advice.join()).not.toContain('One member is lost');
+    expect(reportText(report)).toMatch(/0 of 3 voters serve, and the quorum is 2$/m);
   });
 });
