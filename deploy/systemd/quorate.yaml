@@ -10,7 +10,8 @@ initial-cluster: q1=https://10.0.0.11:2380,q2=https://10.0.0.12:2380,q3=https://
 initial-cluster-token: control-plane
 # Change this to `existing` once the cluster runs. Otherwise members that lose their disks may start an empty cluster.
 initial-cluster-state: new
-# Serves health checks and metrics without TLS, for local probes and Prometheus.
+# Serves health checks and metrics without TLS or a login; with enable-ui, also the lists of members and backups.
+# The first URL is for Prometheus on another machine: restrict it with a firewall, or remove it.
 listen-metrics-urls: http://10.0.0.11:2381,http://127.0.0.1:2381
 
 client-transport-security:
@@ -24,8 +25,9 @@ peer-transport-security:
   client-cert-auth: true
   trusted-ca-file: /etc/quorate/pki/ca.crt
 
+# 8 GiB. The volume needs three times that, plus 1 GB.
 quota-backend-bytes: 8589934592
-# Without compaction, history fills the quota. kube-apiserver compacts by itself, and does not need these two.
+# Without compaction, history fills the quota. kube-apiserver compacts sooner, so these two do not affect it.
 auto-compaction-mode: periodic
 auto-compaction-retention: 8h
 # 5 s, in nanoseconds. kubeadm uses the same value.

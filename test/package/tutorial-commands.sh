@@ -43,7 +43,7 @@ systemctl() {
         sleep 0.1
       done
       ;;
-    'stop quorate')
+    'stop quorate' | 'disable --now quorate')
       if is_active; then kill "$(<"$ROOT/pid")"; fi
       while is_active; do sleep 0.1; done
       rm -f "$ROOT/pid"

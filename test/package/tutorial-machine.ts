@@ -83,6 +83,6 @@ export class TutorialMachine {
       .replaceAll('127.0.0.1:', `${this.#localhost}:`)
       .replaceAll(OWN_PATHS, `${this.#root}$&`)
       .replaceAll('/mnt/backup', `${this.#work}$&`)
-      .replaceAll(/(chown -R |runuser -u |User=)quorate/g, '$1nobody');
+      .replaceAll(/(chown -R |runuser -u |install -d -o |User=)quorate/g, '$1nobody');
   }
 }

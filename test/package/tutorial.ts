@@ -1,4 +1,4 @@
-/** Follows docs/manual-setup.md in a release archive, with nothing but that archive. */
+/** Follows docs/manual-setup.md and then the runbook's restore in a release archive, with nothing but that archive. */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +13,11 @@ const A_FEW_SECONDS = { timeout: 30_000, interval: 1000 };
 /** Call within a test. */
 export async function followTutorial(archive: string): Promise<void> {
   console.info(`The tutorial runs with these substitutions:\n- ${SUBSTITUTIONS.join('\n- ')}`);
-  const page = execFileSync('tar', ['-xzOf', archive, '--wildcards', '*/docs/manual-setup.md'], { encoding: 'utf8' });
+  const read = (name: string): string =>
+    execFileSync('tar', ['-xzOf', archive, '--wildcards', `*/docs/${name}`], { encoding: 'utf8' });
+  const page = read('manual-setup.md');
+  const linked = new Map([...parseSteps(read('operations.md')), ...parseSteps(read('backup.md'))]);
+  const linkedStep = (name: string): string => linked.get(name) ?? expect.fail(`the manual has no step ${name}`);
   const steps = parseSteps(page);
   const followed = new Set<string>();
   const step = (name: string): string => {
@@ -22,9 +26,9 @@ export async function followTutorial(archive: string): Promise<void> {
   };
   const { workstation, machines } = createMachines(archive);
   // In sequence, as the reader works, so a step that waits for a later machine times out.
-  const onEach = async (name: string): Promise<string[]> => {
+  const onEach = async (name: string, codeOf = step): Promise<string[]> => {
     const outputs: string[] = [];
-    for (const machine of machines) outputs.push(await machine.run(step(name)));
+    for (const machine of machines) outputs.push(await machine.run(codeOf(name)));
     return outputs;
   };
 
@@ -52,8 +56,9 @@ export async function followTutorial(archive: string): Promise<void> {
   expect(await leader.run(step('rejoin'))).toContain(VALUE);
 
   await onEach('backup');
-  await vi.waitFor(() => other.run(step('list-backups')), A_FEW_SECONDS);
-  expect(await other.run(step('drill'))).toMatch(/^ok: the restored data equals/m);
+  expect(await vi.waitFor(() => other.run(linkedStep('check')), A_FEW_SECONDS)).toMatch(
+    /^ok: the restored data equals/m,
+  );
   await other.run(step('doctor'));
 
   // The cluster commands also work on this layout.
@@ -61,11 +66,11 @@ export async function followTutorial(archive: string): Promise<void> {
   expect(await other.run(renew)).toContain('[3/3] Renew');
   await other.run('quorate can-stop --wait --dir /etc/quorate');
 
-  await onEach('lose-data');
-  const revisions = (await onEach('restore')).map((output) => /Revision (\d+)/.exec(output)?.[1]);
+  for (const name of ['variables', 'stop', 'prepare']) await onEach(name, linkedStep);
+  const revisions = (await onEach('restore-backup', linkedStep)).map((output) => /Revision (\d+)/.exec(output)?.[1]);
   expect(revisions).toEqual(['2', '2', '2']);
-  await onEach('start-restored');
-  for (const output of await onEach('verify')) expect(output).toContain(VALUE);
+  await onEach('start', linkedStep);
+  for (const output of await onEach('rejoin')) expect(output).toContain(VALUE);
 
   expect([...followed]).toEqual([...steps.keys()]);
   expect(page.match(/^```sh$/gm)).toHaveLength(steps.size);

@@ -130,6 +130,10 @@ export class MigrationGuide {
     );
   }
 
+  async startConfigured(name: string, configFile: string): Promise<void> {
+    await this.#spawn(name, `exec quorate --config-file=${configFile}`);
+  }
+
   /** Resolves when the process has ended. */
   async kill(name: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const child = this.#running.get(name);

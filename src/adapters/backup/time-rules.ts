@@ -8,7 +8,7 @@
  * 2. decide() applies RULES from top to bottom, until one takes a candidate or refuses the time.
  *
  * Invariants: the rules never discard every candidate, and no state is restored from a stamp later than the time.
- * docs/backup.md has the same table for operators.
+ * docs/internals/formats.md has the same table.
  */
 import { assert, unreachable } from '#core/base/assert.ts';
 import { chainFrom, chainThrough, continues, newestOf, type Chain, type Generation } from './catalog.ts';
