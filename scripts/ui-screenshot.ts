@@ -59,7 +59,7 @@ async function shootCluster(): Promise<void> {
   await withDashboard(cluster, async (page) => {
     const leader = await cluster.leader();
     const load = cluster.members.flatMap(({ client }, i) =>
-      [1, 2, 3, 4].flatMap(() => [writer(client, i), reader(client, i)]),
+      [1, 2].flatMap(() => [writer(client, i), reader(client, i)]),
     );
     await watcher(leader.client);
     const url = `${leader.server.clientUrl}/ui/`;
@@ -108,9 +108,9 @@ async function flooder(client: RawClient): Promise<void> {
       apiVersion: 'example.com/v1',
       kind: 'Report',
       metadata,
-      spec: 'x'.repeat(4000 + (n % 997)),
+      spec: 'x'.repeat(16_000 + (n % 997)),
     });
-    await client.put({ key: `/registry/example.com/reports/${n % 9 === 0 ? 'staging' : 'scanner'}/scan-${n}`, value });
+    await client.put({ key: `/registry/example.com/reports/${n % 9 === 0 ? 'staging' : 'scanner'}/r${n}`, value });
     await sleep(2);
   }
 }
