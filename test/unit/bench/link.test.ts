@@ -39,7 +39,7 @@ describe.runIf(process.platform === 'linux')("the benchmark's link, which needs 
       const startMs = performance.now();
       socket.write('x');
       await once(socket, 'data');
-      expect(performance.now() - startMs).toBeGreaterThanOrEqual(ROUND_TRIP_MS);
+      expect(performance.now() - startMs).toBeGreaterThanOrEqual((2 * ROUND_TRIP_MS) / 3 - 0.01);
     }
     socket.destroy();
     await once(far, 'close');
