@@ -6,7 +6,7 @@ import { allCases, clusterCases } from './cases/all.ts';
 import { h2loadVersion } from './load/h2load.ts';
 import { describeMachine } from './machine.ts';
 import { longestStandstillMs } from './standstill.ts';
-import { chooseCases, parseOptions, underOptions } from './options.ts';
+import { chooseCases, commandOf, parseOptions, underOptions } from './options.ts';
 import { markdown } from './report/markdown.ts';
 import { publish, readResults } from './report/published.ts';
 import { Progress } from './report/progress.ts';
@@ -96,6 +96,7 @@ async function main(): Promise<number> {
     const afterMs = await longestStandstillMs(sizes.standstillMs);
     const results: Results = {
       date: new Date().toISOString(),
+      command: commandOf(process.argv.slice(2)),
       size: options.size,
       rounds,
       members: options.members,

@@ -197,6 +197,16 @@ export function parseOptions(
   };
 }
 
+/** The command line that repeats a run on another machine: without the options that name local paths, and without --publish. */
+export function commandOf(args: readonly string[]): string {
+  const isLocal = (arg = ''): boolean => /^--(baseline|checkout|dir|out)(=|$)/.test(arg);
+  const kept = args.filter((arg, i) => {
+    const isLocalValue = isLocal(args[i - 1]) && args[i - 1]?.includes('=') === false;
+    return !isLocal(arg) && !isLocalValue && arg !== '--publish';
+  });
+  return ['npm run bench', ...(kept.length > 0 ? ['--', ...kept] : [])].join(' ');
+}
+
 function listOf(text: string | undefined): string[] | undefined {
   return text?.split(',').map((item) => item.trim());
 }

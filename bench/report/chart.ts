@@ -34,7 +34,7 @@ export function chart(results: Results): string {
       {
         type: 'bar',
         barWidth: '62%',
-        data: rows.map((row) => bar(kindOf(row) === 'tie' ? 1 : (row.ratio ?? 1))),
+        data: rows.map((row) => bar(kindOf(row) === 'ratio' ? (row.ratio ?? 1) : 1)),
       },
     ],
   });

@@ -78,11 +78,14 @@ export function withConditions(label: string, { conditions }: Row): string {
 }
 
 /** The median, and the range of the rounds if they differ. */
-export function figureCell(figure: Figure | undefined, { unit }: Row): string {
+export function figureCell(figure: Figure | undefined, row: Row): string {
+  const [min, max] = [figure?.min ?? 0, figure?.max ?? 0].map((value) => numberIn(row.unit, value));
+  return medianCell(figure, row) + (min === max ? '' : ` (${min}–${max})`);
+}
+
+export function medianCell(figure: Figure | undefined, { unit }: Row): string {
   if (figure === undefined) return '–';
-  const [median, min, max] = [figure.median, figure.min, figure.max].map((value) => numberIn(unit, value));
-  const middle = unit === '/s' || unit === '%' ? `${median}${unit}` : `${median} ${unit}`;
-  return min === max ? middle : `${middle} (${min}–${max})`;
+  return `${numberIn(unit, figure.median)}${unit === '/s' || unit === '%' ? '' : ' '}${unit}`;
 }
 
 function numberIn(unit: string, value: number): string {

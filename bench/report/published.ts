@@ -1,16 +1,18 @@
 /**
  * Publishes benchmark results. bench/published.json holds the latest result of every case, in plaintext and over TLS, grouped by
- * the run that measured it. The tables in README.md and docs/benchmarks.md are generated from that file, never copied by hand.
+ * the run that measured it. The figures in README.md and docs/benchmarks.md are generated from that file, never copied by hand.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
+import { headlineChart, headlineRows, headlineTable } from './headlines.ts';
 import type { Results, Row } from './results.ts';
 import { HEADLINES, SUMMARY } from './selection.ts';
-import { headlineTable, summaryTables } from './summary.ts';
+import { summaryTables } from './summary.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
 const FILE = join(ROOT, 'bench', 'published.json');
+const CHART = 'docs/benchmarks.svg';
 
 /** These comments delimit the generated block of a page. */
 const BEGIN = '<!-- figures:begin -->';
@@ -49,8 +51,9 @@ export function withRun(published: readonly Results[], run: Results): readonly R
   const measured = new Set(rows.map((row) => keyOf(row, run)));
   const kept = published.map((old) => ({ ...old, rows: old.rows.filter((row) => !measured.has(keyOf(row, old))) }));
   // The rest of a failure's text can hold a server's log, with local paths.
-  const failures = run.failures.map((text) => text.slice(0, text.indexOf(':')));
-  return [{ ...run, rows, failures }, ...kept].filter((each) => each.rows.length > 0);
+  const failures = failuresWithoutBaseline(run).map((text) => text.slice(0, text.indexOf(':')));
+  const { baseline: _, ...versions } = run.versions;
+  return [{ ...run, versions, rows, failures }, ...kept].filter((each) => each.rows.length > 0);
 }
 
 function objectionTo({ size, busy, versions, commit }: Results): string | undefined {
@@ -60,13 +63,18 @@ function objectionTo({ size, busy, versions, commit }: Results): string | undefi
   return commit === '' ? 'its commit is unknown' : undefined;
 }
 
-/** The rounds that are left after a failed one would flatter the server, so they are omitted too. */
-function completeRows({ rows, failures }: Results): Row[] {
-  return rows.flatMap(({ baseline, ...row }) => {
-    const failed = failures.filter((text) => text.startsWith(`${row.case}, round `));
-    if (failed.length === 0) return { ...row, ...(baseline && { baseline }) };
-    return failed.every((text) => /^[^:]*, baseline:/.test(text)) ? row : [];
+/** The rounds that are left after a failed one would flatter the server, so they are omitted too. Baselines are not published. */
+function completeRows(run: Results): Row[] {
+  const failures = failuresWithoutBaseline(run);
+  return run.rows.flatMap((measured) => {
+    const { baseline: _, ...row } = measured;
+    const hasFailed = failures.some((text) => text.startsWith(`${row.case}, round `));
+    return hasFailed || (row.quorate ?? row.etcd) === undefined ? [] : row;
   });
+}
+
+function failuresWithoutBaseline({ failures }: Results): string[] {
+  return failures.filter((text) => !/^[^:]*, baseline:/.test(text));
 }
 
 /** JSON with one measurement per line, so that a diff shows which figures have changed. */
@@ -76,13 +84,18 @@ export function formatPublished(runs: readonly Results[]): string {
   return `[\n${runs.map(formatRun).join(',\n')}\n]\n`;
 }
 
-/** The expected content of each page. */
-export function pages(runs: readonly Results[]): Promise<readonly { readonly path: string; readonly text: string }[]> {
-  const shown = [
-    { path: join(ROOT, 'README.md'), figures: headlineTable(runs, HEADLINES) },
-    { path: join(ROOT, 'docs', 'benchmarks.md'), figures: summaryTables(runs, SUMMARY) },
+/** The expected content of each page, and of the chart. */
+export async function pages(
+  runs: readonly Results[],
+): Promise<readonly { readonly path: string; readonly text: string }[]> {
+  const headlines = headlineRows(runs, HEADLINES);
+  const [readme, manual] = [join(ROOT, 'README.md'), join(ROOT, 'docs', 'benchmarks.md')];
+  const image = `![The figures of the table below, as bars](${CHART})`;
+  return [
+    { path: readme, text: await withFigures(readme, `${image}\n\n${headlineTable(headlines)}`) },
+    { path: manual, text: await withFigures(manual, summaryTables(runs, SUMMARY)) },
+    { path: join(ROOT, CHART), text: headlineChart(headlines) },
   ];
-  return Promise.all(shown.map(async ({ path, figures }) => ({ path, text: await withFigures(path, figures) })));
 }
 
 /** Formats the block with Prettier, so that formatting the page later does not change it. */

@@ -33,6 +33,8 @@ export interface Row {
 export interface Results {
   /** ISO 8601. */
   readonly date: string;
+  /** Repeats the run, without its baseline. */
+  readonly command?: string;
   readonly size: SizeName;
   readonly rounds: number;
   /** 1 for single servers. */

@@ -1,4 +1,4 @@
-/** Which of the stored results the documents show. Both lists include figures in which etcd is ahead. */
+/** Which of the stored results the documents show. */
 
 export interface Selection {
   readonly case: string;
@@ -11,65 +11,77 @@ export interface Selection {
   readonly isTls?: boolean;
 }
 
-/** For README.md. */
-export const HEADLINES: readonly Selection[] = [
-  optional('slow-disk-follower', 'slow member: write p50', 'put through a member with 500 ms per sync'),
-  optional('leader-kill-writers', 'slowest write', 'leader killed under 20 writers: slowest put'),
-  optional('capacity-5k', 'overload: greatest watch lag', 'watch lag at twice the capacity'),
-  optional('capacity-5k', 'capacity', 'Kubernetes write capacity'),
-  optional('capacity-5k-3-members', 'capacity', 'capacity of 3 members'),
-  optional('list-scattered', 'rate', 'LIST of 10,000 keys'),
-  select('watch-1', 'event p99', 'watch latency, p99'),
-  select('restart-1000k', 'until healthy', 'restart with 1,000,000 keys'),
-];
-
-/** For docs/benchmarks.md. At most 40 rows: the rest stays in bench/published.json. */
-export const SUMMARY: readonly Selection[] = [
-  optional('slow-disk-follower', 'slow member: write p50', 'put through that member, p50'),
-  optional('leader-kill-writers', 'slowest write', 'slowest put'),
-  optional('capacity-5k', 'capacity', 'capacity'),
-  overTls(optional('capacity-5k', 'capacity', 'capacity')),
-  optional('capacity-5k', 'overload: accepted writes, of capacity', 'overload: accepted writes, of capacity'),
-  optional('capacity-5k', 'overload: greatest watch lag', 'overload: greatest watch lag'),
-  optional('capacity-5k', 'overload: cancelled watchers', 'overload: cancelled watchers'),
-  optional('capacity-5k', 'overload, separate connection: write p99', 'overload: p99 of a separate connection'),
-  optional('capacity-5k-3-members', 'capacity', 'capacity'),
-  optional('capacity-5k-3-members', 'at capacity: main thread per write', 'main thread per write'),
-  optional('capacity-5k-3-members', 'at capacity: server CPU per write', 'CPU per write, all members'),
-  optional('kubernetes-5k', 'main thread per write', 'main thread per write'),
-  optional('kubernetes-5k', 'server CPU per write', 'CPU per write'),
-  optional('kubernetes-5k', '3,000 IOPS: write p99', 'write p99 at 3,000 IOPS'),
-  optional('kubernetes-5k', 'device write requests', 'device write requests'),
-  optional('kubernetes-5k', 'device write bytes', 'device write bytes'),
-  optional('kubernetes-5k', 'peak anonymous memory', 'peak memory'),
-  optional('kubernetes-30k', 'write p99', 'write p99'),
-  optional('kubernetes-100k', 'successful writes', 'successful writes, of 15,333/s'),
-  optional('database-size', '5 kB: after churn', 'size in use, 5 kB values'),
-  optional('list-scattered', 'rate', 'throughput'),
-  optional('list-scattered-page-4', 'rate', 'throughput'),
-  optional('list-paged-5k', 'duration', 'LIST of all pods under writes'),
-  select('put-1x1', 'rate', 'throughput'),
-  select('put-10x50', 'rate', 'throughput'),
-  select('range-10x50', 'rate', 'throughput'),
-  select('txn-update-10x50', 'rate', 'throughput'),
-  select('watch-1', 'event p99', 'event latency, p99'),
-  select('watch-1000', 'rate of events', 'events delivered'),
-  select('restart-100k', 'anonymous memory after writing', 'memory after writing'),
-  select('restart-1000k', 'until healthy', 'time to first read'),
-  select('restart-1000k', 'anonymous memory once healthy', 'memory after restart'),
-  select('backup', 'time per put, 10 x 50', 'put time, relative to no backup'),
-  select('put-10x50-leader', 'rate', 'throughput'),
-  select('put-1x1-follower', 'rate', 'throughput'),
-  select('leader-sigterm', 'longest time without an acknowledged write', 'write outage'),
-  select('pauses', 'HashKV: took', 'HashKV, duration'),
-  select('pauses', 'Snapshot: took', 'Snapshot, duration'),
-  select('pauses', 'Defragment: slowest put', 'Defragment, slowest put'),
-  select('pauses', 'DeleteRange of 200k keys: slowest put', 'delete of 200,000 keys, slowest put'),
-];
-
-function overTls(selection: Selection): Selection {
-  return { ...selection, label: `${selection.label}, TLS`, isTls: true };
+export interface Headlines {
+  /** The first list whose first row is published is shown. */
+  readonly lists: readonly (readonly Selection[])[];
+  /** The first of these in which etcd is ahead is added. */
+  readonly etcdAhead: readonly Selection[];
 }
+
+const PRODUCTION = 'production-3-members';
+const DISTURBANCE = 'disturbance-3-members';
+const MEMORY = select('kubernetes-5k', 'peak anonymous memory', 'Anonymous memory, 5,000 nodes');
+const RESTART = select('restart-1000k', 'until healthy', 'Restart with 1,000,000 keys');
+const LEADER_CRASH = select('leader-kill-writers', 'slowest write', 'Leader crash: slowest write');
+const DISK_WRITES = select('kubernetes-5k', 'device write bytes', 'Disk writes, 5,000 nodes');
+const SMALL_MEMORY = select('restart-100k', 'anonymous memory after writing', 'Anonymous memory, 100,000 small keys');
+const HASH = select('pauses', 'HashKV: took', 'HashKV');
+const CAPACITY = select('capacity-5k', 'capacity', 'Kubernetes writes, one member');
+const CLUSTER_CAPACITY = select('capacity-5k-3-members', 'capacity', 'Kubernetes writes, three members');
+const PRODUCTION_ROWS = [
+  optional(PRODUCTION, 'capacity', 'Kubernetes writes, production shape'),
+  optional(PRODUCTION, 'half load: write p99', "Write p99 at half of etcd's capacity"),
+  optional(DISTURBANCE, 'leader paused: until normal', 'Recovery from a pause of the leader'),
+];
+const PRODUCTION_MEMORY = optional(PRODUCTION, 'half load: peak anonymous memory', 'Anonymous memory, small store');
+
+/** For README.md: at most six rows. */
+export const HEADLINES: Headlines = {
+  lists: [
+    [...PRODUCTION_ROWS, MEMORY, RESTART],
+    [CAPACITY, CLUSTER_CAPACITY, MEMORY, RESTART, LEADER_CRASH],
+  ],
+  etcdAhead: [PRODUCTION_MEMORY, DISK_WRITES, SMALL_MEMORY, HASH],
+};
+
+/** For docs/benchmarks.md. At most 40 rows, with those in which etcd is ahead. The rest stays in bench/published.json. */
+export const SUMMARY: readonly Selection[] = [
+  ...PRODUCTION_ROWS,
+  optional(DISTURBANCE, 'leader paused: failed writes', 'Writes that this pause fails'),
+  optional(PRODUCTION, 'overload: greatest watch lag', 'Watch lag in overload, production shape'),
+  PRODUCTION_MEMORY,
+  optional('shares-leases', 'capacity in nodes', 'Store for Leases'),
+  optional('shares-leases', 'projected: server CPU', 'Its CPU at 100,000 nodes, projected'),
+  optional('shares-events', 'capacity in nodes', 'Store for Events'),
+  optional('shares-events', 'projected: server CPU', 'Its CPU at 100,000 nodes, projected'),
+  optional('shares-rest', 'capacity in nodes', 'Store for the rest'),
+  optional('shares-rest', 'projected: server CPU', 'Its CPU at 100,000 nodes, projected'),
+  CAPACITY,
+  { ...select('capacity-5k', 'capacity', 'The same with mutual TLS'), isTls: true },
+  CLUSTER_CAPACITY,
+  select('capacity-5k', 'overload: greatest watch lag', 'Watch lag in overload, one member'),
+  MEMORY,
+  select('kubernetes-5k', 'server CPU per write', 'CPU per write, 5,000 nodes'),
+  select('kubernetes-5k', '3,000 IOPS: write p99', 'Write p99, 5,000 nodes, 3,000 IOPS'),
+  DISK_WRITES,
+  optional('kubernetes-5k-40000-b-objects', 'device bytes per payload byte', 'Write amplification, 40 kB objects'),
+  select('kubernetes-30k', 'write p99', 'Write p99, 30,000 nodes'),
+  select('list-paged-5k', 'duration', 'LIST of 150,000 pods'),
+  select('database-size', '5 kB: after churn', 'Database with 100 MB of values'),
+  LEADER_CRASH,
+  select('leader-sigterm', 'longest time without an acknowledged write', 'Leader shutdown: write outage'),
+  select('slow-disk-follower', 'slow member: write p50', 'Put through a follower with 500 ms syncs'),
+  RESTART,
+  SMALL_MEMORY,
+  optional('bulk-load', 'rate', 'Bulk load, three members'),
+  select('put-1x1', 'rate', 'Sequential puts'),
+  select('put-10x50', 'rate', 'Concurrent puts'),
+  select('range-10x50', 'rate', 'Concurrent reads'),
+  select('watch-1000', 'rate of events', 'Events to 1,000 watchers'),
+  HASH,
+  select('pauses', 'Snapshot: took', 'Snapshot'),
+  select('pauses', 'Defragment: slowest put', 'Slowest put during defragmentation'),
+];
 
 function optional(caseName: string, name: string, label: string): Selection {
   return { ...select(caseName, name, label), isOptional: true };

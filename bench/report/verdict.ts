@@ -5,10 +5,13 @@ import type { Row } from './results.ts';
 
 export type Verdict =
   | { readonly kind: 'none' }
+  /** A single round, whose figures differ less than rounds usually do. */
+  | { readonly kind: 'unclear' }
   | { readonly kind: 'failed'; readonly text: string }
   /** `ratio` is above 1 if quorate's median is better. It is 0 or not finite if a median is 0. */
   | { readonly kind: 'tie' | 'ratio'; readonly ratio: number };
 
+const SINGLE_ROUND_NOISE = 1.25;
 const TIME_UNITS: ReadonlySet<string> = new Set(['s', 'ms', 'µs']);
 
 /** `rows` are those of the same run. They hold the failure counts. */
@@ -18,13 +21,16 @@ export function verdictOf(row: Row, rows: readonly Row[], rival: Exclude<Contend
   const failed = (['quorate', rival] as const).flatMap((server) => failuresOf(row, rows, server) ?? []);
   if (failed.length > 0) return { kind: 'failed', text: failed.join('; ') };
   const overlap = own.min <= other.max && other.min <= own.max;
-  return { kind: overlap ? 'tie' : 'ratio', ratio: timesBetter(own.median, other.median, row.better) };
+  const ratio = timesBetter(own.median, other.median, row.better);
+  if (overlap) return { kind: 'tie', ratio };
+  const isSingle = own.values.length === 1 || other.values.length === 1;
+  return isSingle && Math.max(ratio, 1 / ratio) < SINGLE_ROUND_NOISE ? { kind: 'unclear' } : { kind: 'ratio', ratio };
 }
 
 export function verdictText(verdict: Verdict): string {
   if (verdict.kind === 'none') return '–';
   if (verdict.kind === 'failed') return verdict.text;
-  if (verdict.kind === 'tie') return 'tie';
+  if (verdict.kind === 'tie' || verdict.kind === 'unclear') return verdict.kind;
   if (verdict.ratio === 0) return 'worse';
   return verdict.ratio === Infinity ? 'better' : verdict.ratio.toFixed(2);
 }

@@ -156,7 +156,7 @@ describe('the closed-loop load generator', () => {
 
   test('counts and times responses, and leaves none in flight', async () => {
     let served = 0;
-    const port = await serve((stream, received, path) => {
+    const port = await serve((stream, received) => {
       served++;
       echo(stream, received);
     });
@@ -172,7 +172,7 @@ describe('the closed-loop load generator', () => {
 
   test('fails on the first error response', async () => {
     let served = 0;
-    const port = await serve((stream, received, path) => {
+    const port = await serve((stream, received) => {
       if (++served === 20) respond(stream, '14');
       else echo(stream, received);
     });

@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest';
 import { cost, inPhase } from '../../../bench/case.ts';
-import { withRun } from '../../../bench/report/published.ts';
+import { commandOf } from '../../../bench/options.ts';
+import { headlineChart, headlineRows, headlineTable } from '../../../bench/report/headlines.ts';
+import { readPublished, withRun } from '../../../bench/report/published.ts';
 import { type Results, type Row, rowsOf } from '../../../bench/report/results.ts';
-import { SUMMARY } from '../../../bench/report/selection.ts';
-import { headlineTable, summaryTables } from '../../../bench/report/summary.ts';
+import { HEADLINES, SUMMARY } from '../../../bench/report/selection.ts';
+import { summaryTables } from '../../../bench/report/summary.ts';
 
 const PUT = { case: 'put', name: 'rate', label: 'puts' };
 const RANGE = { case: 'range', name: 'rate', label: 'ranges' };
@@ -18,6 +20,7 @@ function run(cpuModel: string, commit: string, tls: boolean, rows: readonly Row[
   const system = { kernel: '6.1', fileSystem: 'ext4', fdatasyncMicros: 90, node: 'v24.0.0', loadAverageBefore: 0 };
   return {
     date: '2025-03-04T05:06:07.000Z',
+    command: `bench ${commit}`,
     size: 'medium',
     rounds: 3,
     members: 1,
@@ -40,30 +43,41 @@ const RUNS = [
   run('CPU B', 'ccc', false, [row('range', 500, 250)]),
 ];
 
-test('a headline row names its commit and rounds, and marks where etcd is ahead', () => {
-  const text = headlineTable(RUNS, [PUT, { ...PUT, isTls: true }]);
-  expect(text).toContain(
-    '| puts | 3,000/s | 1,000/s | 3.00 | aaa | 3 |\n| puts | 100/s | 200/s | **0.50** | bbb | 3 |',
-  );
-  expect(text).toContain('Measured on CPU A (2 cores, 24 GB), with etcd 3.7.4.');
+test('a row refers to the command line of its run, and marks where etcd is ahead', () => {
+  const text = summaryTables(RUNS, [PUT, { ...PUT, isTls: true }]);
+  expect(text).toContain('| puts | 3,000/s | 1,000/s | 3.00 | 1 |\n| puts | 100/s | 200/s | **0.50** | 2 |');
+  expect(text).toContain('1. `bench aaa`\n2. `bench bbb`');
+  expect(text).toContain('quorate 0.2.0 and etcd 3.7.4');
+});
+
+test('the recorded command line has no local paths', () => {
+  const args = '--only a,b --baseline ../old --publish --dir=/mnt/x --rounds 1 --out /tmp/y'.split(' ');
+  expect(commandOf(args)).toBe('npm run bench -- --only a,b --rounds 1');
 });
 
 test('the summary has a table per machine', () => {
   const [, first, second] = summaryTables(RUNS, [PUT, RANGE]).split('### ');
-  expect(first).toMatch(/^CPU A .*\| `put` \| puts \| 3,000\/s /s);
+  expect(first).toMatch(/^CPU A .*\| puts \| 3,000\/s /s);
   expect(first).not.toContain('ranges');
-  expect(second).toMatch(/^CPU B .*\| `range` \| ranges \| 500\/s /s);
+  expect(second).toMatch(/^CPU B .*\| ranges \| 500\/s /s);
 });
 
 test('a missing TLS result is an error, and is not replaced by the plaintext one', () => {
-  expect(() => headlineTable(RUNS.slice(1), [{ ...PUT, isTls: true }])).toThrow('no TLS result "rate" for case put');
+  expect(() => summaryTables(RUNS.slice(1), [{ ...PUT, isTls: true }])).toThrow('no TLS result "rate" for case put');
 });
 
 test('an optional row appears once it is published', () => {
   const optional = { case: 'new', name: 'rate', label: 'news', isOptional: true };
-  expect(headlineTable(RUNS, [optional, PUT])).toBe(headlineTable(RUNS, [PUT]));
+  expect(summaryTables(RUNS, [optional, PUT])).toBe(summaryTables(RUNS, [PUT]));
   const runs = withRun(RUNS, run('CPU A', 'ddd', false, [row('new', 400, 200)]));
-  expect(headlineTable(runs, [optional, PUT])).toContain('| news | 400/s | 200/s | 2.00 | ddd | 3 |\n| puts |');
+  expect(summaryTables(runs, [optional, PUT])).toContain('| news | 400/s | 200/s | 2.00 | 1 |\n| puts |');
+});
+
+test('a single round is marked, and gives no ratio near 1', () => {
+  const shown = (etcd: number) =>
+    summaryTables([{ ...run('CPU A', 'a', false, [row('put', 100, etcd)]), rounds: 1 }], [PUT]);
+  expect(shown(110)).toContain('| puts † | 100/s | 110/s | unclear |');
+  expect(shown(200)).toContain('| puts † | 100/s | 200/s | **0.50** |');
 });
 
 test('overlapping rounds are a tie, and failed requests replace the latency ratio of their phase only', () => {
@@ -73,30 +87,41 @@ test('overlapping rounds are a tie, and failed requests replace the latency rati
   ];
   const rounds = { quorate: [round(100), round(110), round(200)], etcd: [round(190), round(300, 7), round(400)] };
   const rows = rowsOf({ name: 'put', title: '', rounds, failures: [] });
-  const shown = (name: string) => headlineTable([run('CPU A', 'aaa', false, rows)], [{ ...PUT, name }]);
+  const shown = (name: string) => summaryTables([run('CPU A', 'aaa', false, rows)], [{ ...PUT, name }]);
   expect(shown('p99')).toContain('| 110 ms (100–200) | 300 ms (190–400) | tie |');
   expect(shown('overload: p99')).toContain('| etcd failed up to 7 of its writes |');
 });
 
-const SMALLER: Results = {
-  ...run('CPU A', 'ddd', false, [
-    { ...row('put', 400, 200), conditions: '100 pods', baseline: { median: 300, min: 300, max: 300, values: [300] } },
-  ]),
-  versions: { quorate: '0.3.0', etcd: '3.7.4', baseline: 'old' },
-};
-
-test('a run with a reduced workload is shown with its conditions and baseline, and replaces only an equivalent run', () => {
-  const runs = withRun(withRun(RUNS, SMALLER), SMALLER);
-  expect(runs).toEqual([SMALLER, ...RUNS]);
-  expect(summaryTables(runs, [PUT])).toContain('| rounds | quorate old |');
-  expect(summaryTables(runs, [PUT])).toContain('| puts (100 pods) | 400/s | 200/s | 2.00 | ddd | 3 | 300/s |');
+test('the headlines end with a row in which etcd is ahead, and their chart has the same figures', () => {
+  const loss = { ...PUT, label: 'puts <TLS>', isTls: true };
+  const rows = headlineRows(RUNS, { lists: [[PUT]], etcdAhead: [RANGE, loss] });
+  expect(headlineTable(rows)).toContain('| puts | **3,000/s** | 1,000/s |\n| puts <TLS> | 100/s | **200/s** |\n\n');
+  expect(headlineChart(rows)).toMatch(/>puts &lt;TLS><.*width="135".*>quorate 100\/s<.*width="270".*>etcd 200\/s</s);
+  expect(() => headlineRows(RUNS, { lists: [[PUT]], etcdAhead: [RANGE] })).toThrow('a row in which etcd is ahead');
 });
 
-test('a smoke run is not published, and neither is a case or baseline with a failed round', () => {
+test("the README's table has at most six rows, led by the shape of production once that is published", () => {
+  const production = run('CPU A', 'ddd', false, [{ ...row('production-3-members', 400, 200), name: 'capacity' }]);
+  const [first] = headlineRows(withRun(readPublished(), production), HEADLINES);
+  expect(first?.run.commit).toBe('ddd');
+  for (const list of HEADLINES.lists) expect(list.length + 1).toBeLessThanOrEqual(6);
+});
+
+const REDUCED = { ...row('put', 400, 200), conditions: '100 pods' };
+const SMALLER: Results = {
+  ...run('CPU A', 'ddd', false, [{ ...REDUCED, baseline: { median: 300, min: 300, max: 300, values: [300] } }]),
+  versions: { quorate: '0.2.0', etcd: '3.7.4', baseline: 'old' },
+};
+
+test('a run is published without its baseline, and replaces only a run with the same conditions', () => {
+  expect(withRun(withRun(RUNS, SMALLER), SMALLER)).toEqual([run('CPU A', 'ddd', false, [REDUCED]), ...RUNS]);
+});
+
+test('a smoke run is not published, and neither is a case with a failed round', () => {
   expect(() => withRun(RUNS, { ...SMALLER, size: 'smoke' })).toThrow('it has the smoke size');
   expect(withRun(RUNS, { ...SMALLER, failures: ['put, round 2, etcd: it ended'] })).toEqual(RUNS);
   const [first] = withRun(RUNS, { ...SMALLER, failures: ['put, round 2, baseline: it ended'] });
-  expect(first?.rows).toEqual([{ ...row('put', 400, 200), conditions: '100 pods' }]);
+  expect(first?.rows).toEqual([REDUCED]);
 });
 
 test('the published summary has at most 40 rows', () => {

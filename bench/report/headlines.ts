@@ -1,0 +1,79 @@
+/** The README's figures: a table of medians, and a chart of the same rows. */
+import type { ServerKind } from '../servers/server.ts';
+import { medianCell, table } from './markdown.ts';
+import type { Results } from './results.ts';
+import type { Headlines } from './selection.ts';
+import { find, machinesOf, type Measured, versionsOf } from './summary.ts';
+import { failuresOf, verdictOf } from './verdict.ts';
+
+const SERVERS: readonly ServerKind[] = ['quorate', 'etcd'];
+const COLOUR = { quorate: '#2a9d8f', etcd: '#9aa5b1', text: '#1f2328', note: '#59636e' } as const;
+/** In pixels. */
+const LAYOUT = { width: 720, margin: 16, rowHeight: 52, barsX: 300, barWidth: 270, barHeight: 16 } as const;
+
+export function headlineRows(runs: readonly Results[], { lists, etcdAhead }: Headlines): Measured[] {
+  const list = lists.find(([first]) => first !== undefined && find(runs, first) !== undefined) ?? [];
+  const loss = etcdAhead.flatMap((selection) => find(runs, selection) ?? []).find((one) => winnerOf(one) === 'etcd');
+  if (loss === undefined)
+    throw new Error('the README needs a row in which etcd is ahead: update bench/report/selection.ts');
+  return [...list.flatMap((selection) => find(runs, selection) ?? []), loss];
+}
+
+/** Followed by a paragraph that names its sources. */
+export function headlineTable(shown: readonly Measured[]): string {
+  const body = shown.map((measured) => [labelOf(measured), ...SERVERS.map((server) => cell(measured, server))]);
+  const runs = shown.map(({ run }) => run);
+  return [
+    ...table(['Median'], SERVERS, body),
+    '',
+    `Bold is better; without bold, the rounds show no clear winner. Measured with ${versionsOf(runs)} on ${machinesOf(runs)}, which all members share.`,
+  ].join('\n');
+}
+
+/** An SVG document with a pair of bars per row. Each row has its own scale, which starts at 0. */
+export function headlineChart(shown: readonly Measured[]): string {
+  const { width, margin, rowHeight, barsX, barWidth, barHeight } = LAYOUT;
+  const text = (x: number, y: number, fill: string, content: string): string =>
+    `<text x="${x}" y="${y}" fill="${fill}">${content.replaceAll('&', '&amp;').replaceAll('<', '&lt;')}</text>`;
+  const shapes = shown.flatMap((measured, i) => {
+    const { row } = measured;
+    const top = margin + i * rowHeight;
+    const largest = Math.max(...SERVERS.map((server) => row[server]?.median ?? 0));
+    const bars = SERVERS.flatMap((server, n) => {
+      const length = largest === 0 ? 0 : Math.round((barWidth * (row[server]?.median ?? 0)) / largest);
+      const y = top + n * (barHeight + 2);
+      return [
+        `<rect x="${barsX}" y="${y}" width="${length}" height="${barHeight}" fill="${COLOUR[server]}"/>`,
+        text(barsX + length + 6, y + 13, COLOUR.text, `${server} ${medianCell(row[server], row)}`),
+      ];
+    });
+    const note = `${row.better === 'more' ? 'more' : 'less'} is better${winnerOf(measured) === undefined ? '; no clear winner' : ''}`;
+    return [text(margin, top + 13, COLOUR.text, labelOf(measured)), text(margin, top + 31, COLOUR.note, note), ...bars];
+  });
+  const height = margin + shown.length * rowHeight;
+  return [
+    `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" font-family="sans-serif" font-size="13">`,
+    `<rect width="${width}" height="${height}" rx="6" fill="#ffffff"/>`,
+    ...shapes,
+    '</svg>\n',
+  ].join('\n');
+}
+
+/** A server that failed requests does not win with the time of the others. */
+function winnerOf({ run, row }: Measured): ServerKind | undefined {
+  const verdict = verdictOf(row, [], 'etcd');
+  if (verdict.kind !== 'ratio') return undefined;
+  const ahead = verdict.ratio > 1 ? 'quorate' : 'etcd';
+  return failuresOf(row, run.rows, ahead) === undefined ? ahead : undefined;
+}
+
+function labelOf({ selection, run }: Measured): string {
+  return run.rounds === 1 ? `${selection.label} (one round)` : selection.label;
+}
+
+function cell(measured: Measured, server: ServerKind): string {
+  const { run, row } = measured;
+  const median = medianCell(row[server], row);
+  if (failuresOf(row, run.rows, server) !== undefined) return `${median}, with failures`;
+  return winnerOf(measured) === server ? `**${median}**` : median;
+}
