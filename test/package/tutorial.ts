@@ -35,6 +35,8 @@ export async function followTutorial(archive: string): Promise<void> {
   await workstation.run(step('addresses'));
   await onEach('addresses');
   await workstation.run(step('certificates'));
+  const repeated = await workstation.attempt(step('certificates'));
+  expect(repeated).toEqual({ status: 1, output: 'The keys exist, and are not replaced.\n' });
   await onEach('install');
   for (const [index, machine] of machines.entries()) {
     machine.adaptExamples();
