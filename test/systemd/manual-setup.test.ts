@@ -13,7 +13,7 @@ const SOON = { timeout: 120_000, interval: 2000 };
 
 function stepOf(page: string, name: string): string {
   const steps = parseSteps(readFileSync(join(import.meta.dirname, '../../docs', page), 'utf8'));
-  return steps.get(name) ?? expect.fail(`${page} has no step ${name}`);
+  return `${steps.get(name) ?? expect.fail(`${page} has no step ${name}`)}\n`;
 }
 
 /** The first machine is also the workstation, and the shared file system stands in for SSH. */

@@ -12,6 +12,7 @@ import { checkDiskSpace, checkPorts } from './preflight.ts';
 import { readRecord, writeRecord } from './record.ts';
 import { backupUrlOf } from './settings.ts';
 import type { Setup } from './setup.ts';
+import { checkStaging } from './staging.ts';
 import { runSteps, type Step } from './steps.ts';
 
 const LIST_TIMEOUT_MS = 60_000;
@@ -22,10 +23,12 @@ export type Bootstrap = (dataDir: string, name: string, peerUrl: string, token: 
 export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
   const { context, machine, dataDir } = setup;
   const { host } = context;
+  const recordBootstrap = (): void => writeRecord(host.layout, { operation: 'init', isBootstrapped: true });
   const start: Step = {
     name: 'Start the member',
     run: async () => {
-      writeRecord(host.layout, { operation: 'init', isBootstrapped: true });
+      // An earlier run may have ended between the rename and its record.
+      recordBootstrap();
       host.start();
       if (host.isManaged) await setup.awaitServing();
     },
@@ -36,6 +39,7 @@ export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
   }
   await checkPorts(context, machine);
   checkDiskSpace(dataDir, 0);
+  checkStaging(dataDir);
   return runSteps(context, `Creating a cluster with the member ${machine.name} at ${clientUrlOf(machine)}.`, [
     ...setup.backupSteps().map((step) => ({ ...step, run: () => checkNewBackup(setup, step) })),
     setup.certificatesStep(),
@@ -52,6 +56,7 @@ export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
         setup.withStaging(async (staging) => {
           await bootstrap(staging.dir, machine.name, peerUrlOf(machine), randomUUID());
           staging.install();
+          recordBootstrap();
         }),
     },
     start,

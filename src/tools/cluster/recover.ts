@@ -6,6 +6,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { asidePath, hasData, treeBytes } from './files.ts';
@@ -22,9 +23,9 @@ import {
   type Survey,
 } from './recovery-plan.ts';
 import type { Setup } from './setup.ts';
-import type { Staging } from './staging.ts';
+import { checkStaging, type Staging } from './staging.ts';
 import { Refusal, runSteps, type Step } from './steps.ts';
-import { labelOf, votersOf, type ListedMember } from './view.ts';
+import { labelOf, votersOf, type ClusterView, type ListedMember } from './view.ts';
 
 export interface NewIdentity {
   readonly dataDir: string;
@@ -46,8 +47,8 @@ export interface Survivors {
   restore(candidate: Candidate, identity: NewIdentity): Promise<Restored>;
   /** Restores into a temporary directory. */
   rehearse(candidate: Candidate): Promise<Restored>;
-  /** For the backup, those of its latest generation. */
-  votersOf(source: string): Promise<readonly ListedMember[]>;
+  /** For the backup, those of its latest generation. `workDir` is a free path for a copy; by default, one in TMPDIR. */
+  votersOf(source: string, workDir?: string): Promise<readonly ListedMember[]>;
 }
 
 export interface RecoveryRequest {
@@ -79,6 +80,7 @@ const CHOOSE = 'cannot tell which state is the newest: choose one with --from';
 
 /** Changes nothing, but stops this machine's member while it reads the directory. */
 export function planRecovery(setup: Setup, request: RecoveryRequest): Promise<RecoveryPlan> {
+  checkStaging(setup.dataDir);
   return whileStopped(setup, request, async (listed) => {
     const { chosen, laterVoters } = await choose(setup, request);
     if (chosen === undefined) return { chosen, obstacles: [CHOOSE] };
@@ -93,22 +95,34 @@ export function planRecovery(setup: Setup, request: RecoveryRequest): Promise<Re
 }
 
 export async function recover(setup: Setup, request: RecoveryRequest): Promise<Recovered> {
-  const installed = await installedRecovery(setup, request);
-  if (installed !== undefined) {
-    const start = { name: START, run: () => startRecovered(setup, installed) };
-    await runSteps(setup.context, `Completing the recovery from ${installed.source}.`, [start]);
+  const resumed = await sameRecovery(setup, request);
+  if (resumed !== undefined) {
+    if (!(await acceptsConnections(peerUrlOf(setup.machine)))) {
+      // The old cluster may have returned meanwhile.
+      refuseQuorum(await observeAll(setup, request));
+      await requireGone(
+        setup,
+        resumed.voters,
+        resumed.voters.map(({ id }) => id),
+      );
+    }
+    const start = { name: START, run: () => startRecovered(setup, resumed) };
+    await runSteps(setup.context, `Completing the recovery from ${resumed.source}.`, [start]);
   }
   const { source, revision, voters } =
-    installed ??
+    resumed ??
     (await whileStopped(setup, request, (listed) =>
       setup.withStaging((staging) => recoverAnew(setup, request, listed, staging)),
     ));
   return { source, revision, gone: [...new Set(othersOf(setup, voters).map(labelOf))] };
 }
 
-/** Where this machine's data is, if it has any. An interrupted run may have set it aside. */
-export function ownDirectory(setup: Setup): string | undefined {
-  return [setup.dataDir, unfinishedRecovery(setup)?.asideDir].find((dir) => dir !== undefined && hasData(dir));
+/** This machine's data directory, and then the one that an interrupted run has set aside, as far as they exist. */
+export function ownDirectories(setup: Setup): string[] {
+  return [setup.dataDir, unfinishedRecovery(setup)?.asideDir ?? []]
+    .flat()
+    .filter((dir) => hasData(dir))
+    .map((dir) => resolve(dir));
 }
 
 function unfinishedRecovery({ context }: Setup): RecoverRecord | undefined {
@@ -116,12 +130,17 @@ function unfinishedRecovery({ context }: Setup): RecoverRecord | undefined {
   return record?.operation === 'recover' && record.isDone !== true ? record : undefined;
 }
 
-/** The record of the same recovery, if that was interrupted with its new data in place. */
-async function installedRecovery(setup: Setup, { choice }: RecoveryRequest): Promise<RecoverRecord | undefined> {
-  const { context, machine, dataDir } = setup;
+/** The record of a recovery that was interrupted with its new data in place. */
+function installedRecovery(setup: Setup): RecoverRecord | undefined {
   const record = unfinishedRecovery(setup);
-  if (record?.choice !== choice || !hasData(dataDir)) return undefined;
-  if (record.asideDir !== undefined && !existsSync(record.asideDir)) return undefined;
+  const isSetAside = record?.asideDir === undefined || existsSync(record.asideDir);
+  return isSetAside && hasData(setup.dataDir) ? record : undefined;
+}
+
+async function sameRecovery(setup: Setup, { choice }: RecoveryRequest): Promise<RecoverRecord | undefined> {
+  const { context, machine } = setup;
+  const record = installedRecovery(setup);
+  if (record?.choice !== choice) return undefined;
   // If others have joined since, that recovery has succeeded, and this is a new one.
   const view = await context
     .connect()
@@ -151,7 +170,7 @@ async function recoverAnew(
   const { layout } = context.host;
   await requireGone(setup, listed, request.gone);
   await checkPorts(context, machine);
-  const { chosen, laterVoters } = await choose(setup, request);
+  const { chosen, laterVoters } = await choose(setup, request, staging.dir);
   if (chosen === undefined) throw new Refusal(CHOOSE);
   const { source } = chosen;
   checkDiskSpace(dataDir, source === BACKUP ? 0 : treeBytes(source));
@@ -166,8 +185,10 @@ async function recoverAnew(
     await requireGone(setup, record.voters, request.gone);
   };
   const replaceData = async (): Promise<void> => {
+    // The record keeps naming the real survivor, not what an interrupted run has restored.
+    if (installedRecovery(setup) !== undefined && source !== resolve(dataDir)) await setup.setDataAside();
     setup.writeConfiguration([]);
-    record = { ...record, asideDir: hasData(dataDir) ? asidePath(dataDir) : ownDirectory(setup) };
+    record = { ...record, asideDir: hasData(dataDir) ? asidePath(dataDir) : ownDirectories(setup)[0] };
     writeRecord(layout, { ...record, endpoints: request.endpoints });
     await setup.setDataAside(record.asideDir);
     staging.install();
@@ -192,16 +213,27 @@ async function recoverAnew(
 
 /** `laterVoters` are those of the states that may be newer than the chosen one, which lacks a voter that joined later. */
 async function choose(
-  { context }: Setup,
+  setup: Setup,
   request: RecoveryRequest,
+  workDir?: string,
 ): Promise<{ chosen: Candidate | undefined; laterVoters: ListedMember[] }> {
-  const survey = await request.survivors.survey();
+  const { context, dataDir } = setup;
+  const { survivors } = request;
+  const survey = await survivors.survey();
   request.onSurvey(survey);
   const chosen = chooseCandidate(survey, request.from);
+  const earlier = chosen?.source === resolve(dataDir) ? installedRecovery(setup) : undefined;
+  // Its raised revision would promise writes that it lacks. Once others have joined, it is a cluster like any other.
+  if (earlier !== undefined && (await survivors.votersOf(resolve(dataDir), workDir)).length === 1) {
+    throw new Refusal(
+      `${dataDir} holds revision ${earlier.revision} of ${earlier.source}, from an interrupted recovery: repeat that ` +
+        `command, or choose another state. If that member has served since, move ${context.host.layout.recordFile} away`,
+    );
+  }
   const laterVoters: ListedMember[] = [];
   for (const source of chosen === undefined ? [] : maybeNewer(survey, chosen)) {
     try {
-      laterVoters.push(...(await request.survivors.votersOf(source)));
+      laterVoters.push(...(await survivors.votersOf(source, workDir)));
     } catch (error) {
       context.report.warn(`${source} may list further voters, which must be off too: ${messageOf(error)}`);
     }
@@ -224,24 +256,24 @@ function warnOfUnlisted(setup: Setup, voters: readonly ListedMember[], { endpoin
  */
 async function whileStopped<T>(
   setup: Setup,
-  { endpoints }: RecoveryRequest,
+  request: RecoveryRequest,
   body: (listed: readonly ListedMember[]) => Promise<T>,
 ): Promise<T> {
   const { context, installed, dataDir } = setup;
   const { host, report } = context;
+  const views = await observeAll(setup, request);
+  // Such a cluster may have been recovered elsewhere, with this member declared gone.
+  const isLeftOut = views.some(
+    ({ hasQuorum, members }) =>
+      hasQuorum && !members.some(({ peerUrls }) => peerUrls.includes(installed?.peerUrl ?? '')),
+  );
   try {
-    const api = context.connect(await setup.temporaryCredentials());
-    const views = await Promise.all(endpoints.map((url) => api.observe([url]).catch(() => undefined)));
-    const serving = views.find((view) => view?.hasQuorum);
-    if (serving !== undefined)
-      throw new Refusal(
-        `cluster ${serving.clusterId} serves with a quorum: use \`quorate join\`, with --replace for a lost member`,
-      );
+    refuseQuorum(views);
     const record = readRecord(host.layout);
     const listed = [
       ...(record?.paused ?? []),
-      ...(ownDirectory(setup) === dataDir ? [] : (unfinishedRecovery(setup)?.voters ?? [])),
-      ...views.flatMap((view) => (view === undefined ? [] : votersOf(view).map(listedOf))),
+      ...(unfinishedRecovery(setup)?.voters ?? []),
+      ...views.flatMap((view) => votersOf(view).map(listedOf)),
     ];
     if (installed && (await requireNoQuorum(context, installed, 'check `quorate members` and `quorate certs`'))) {
       report.say("Stopping this machine's member, which has no quorum, to read its directory.");
@@ -252,10 +284,27 @@ async function whileStopped<T>(
   } finally {
     const record = readRecord(host.layout);
     if (record?.paused !== undefined) {
-      if (hasData(dataDir)) host.resume();
+      if (hasData(dataDir) && !isLeftOut) {
+        report.say("Starting this machine's member again.");
+        host.resume();
+      }
       writeRecord(host.layout, { ...record, paused: undefined });
     }
   }
+}
+
+/** One view for each endpoint that responds, because they may belong to different clusters. */
+async function observeAll(setup: Setup, { endpoints }: RecoveryRequest): Promise<ClusterView[]> {
+  const api = setup.context.connect(await setup.temporaryCredentials());
+  return (await Promise.all(endpoints.map((url) => api.observe([url]).catch(() => [])))).flat();
+}
+
+function refuseQuorum(views: readonly ClusterView[]): void {
+  const serving = views.find(({ hasQuorum }) => hasQuorum);
+  if (serving === undefined) return;
+  throw new Refusal(
+    `cluster ${serving.clusterId} serves with a quorum: use \`quorate join\`, with --replace for a lost member`,
+  );
 }
 
 function listedOf({ id, name, peerUrls, clientUrls, isLearner }: ListedMember): ListedMember {

@@ -11,7 +11,8 @@ import { handOver, hasData, makeDirectory, rename } from './files.ts';
 import type { Owner } from './host.ts';
 
 const PRIVATE = 0o700;
-const CONTENT = 'data';
+/** The only entry that is ever deleted, so no operator's copy should have this name. */
+const CONTENT = 'unfinished.tmp';
 
 export interface Staging {
   /** Where the caller creates the data directory. */
@@ -32,7 +33,7 @@ export async function withStaging<T>(
 ): Promise<T> {
   const path = stagingPathOf(dataDir);
   makeDirectory(dirname(dataDir), PRIVATE, user);
-  checkReplaceable(dataDir);
+  checkStaging(dataDir);
   const fd = openPrivate(path, user);
   const parent = user === undefined ? path : `/proc/${process.pid}/fd/${fd}`;
   const dir = join(parent, CONTENT);
@@ -42,7 +43,6 @@ export async function withStaging<T>(
     rename(dir, dataDir);
   };
   try {
-    if (fs.readdirSync(parent).some((name) => name !== CONTENT)) throw inTheWay(path);
     clear();
     return await body({ dir, install }).finally(clear);
   } catch (error) {
@@ -58,7 +58,12 @@ export async function withStaging<T>(
   }
 }
 
-function checkReplaceable(dataDir: string): void {
+/** Throws if a new data directory could not be built, or put in place. */
+export function checkStaging(dataDir: string): void {
+  const path = stagingPathOf(dataDir);
+  const left = fs.lstatSync(path, { throwIfNoEntry: false });
+  if (left !== undefined && (!left.isDirectory() || fs.readdirSync(path).some((name) => name !== CONTENT)))
+    throw inTheWay(path);
   const found = fs.lstatSync(dataDir, { throwIfNoEntry: false });
   if (found?.isDirectory() !== true) return;
   if (found.dev !== fs.statSync(dirname(dataDir)).dev)
@@ -69,9 +74,7 @@ function checkReplaceable(dataDir: string): void {
 
 /** Checks the open directory, because its name may mean another one at any time. */
 function openPrivate(path: string, user: Owner | undefined): number {
-  const found = fs.lstatSync(path, { throwIfNoEntry: false });
-  if (found === undefined) fs.mkdirSync(path, PRIVATE);
-  else if (!found.isDirectory()) throw inTheWay(path);
+  if (!fs.existsSync(path)) fs.mkdirSync(path, PRIVATE);
   const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY | fs.constants.O_NOFOLLOW);
   const { uid, mode } = fs.fstatSync(fd);
   if (user === undefined || (uid === process.geteuid?.() && (mode & 0o077) === 0)) return fd;

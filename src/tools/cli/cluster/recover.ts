@@ -2,9 +2,10 @@
 import { resolve, sep } from 'node:path';
 import { readInstalled } from '../../cluster/config-file.ts';
 import { clientUrlOf } from '../../cluster/machine.ts';
-import { ownDirectory, planRecovery, recover, type RecoveryRequest } from '../../cluster/recover.ts';
+import { realPathOf } from '../../cluster/program.ts';
+import { ownDirectories, planRecovery, recover, type RecoveryRequest } from '../../cluster/recover.ts';
 import { BACKUP, lossOf, type Survey } from '../../cluster/recovery-plan.ts';
-import { installedSettings, mergeSettings } from '../../cluster/settings.ts';
+import { backupUrlOf, installedSettings, mergeSettings } from '../../cluster/settings.ts';
 import type { Setup } from '../../cluster/setup.ts';
 import { stagingPathOf } from '../../cluster/staging.ts';
 import type { Context } from '../../cluster/steps.ts';
@@ -54,14 +55,15 @@ function sourcesOf(setup: Setup, args: Args): Sources {
   if (generation !== undefined && named !== BACKUP) throw new BadArguments('--generation needs --from backup');
   const from = named === undefined || named === BACKUP ? named : resolve(named);
   const paths = [(args['path'] ?? []) as string[]].flat().map((path) => resolve(path));
-  const own = ownDirectory(setup);
-  const current = (dir: string): string => (dir === resolve(setup.dataDir) ? (own ?? dir) : dir);
+  const own = ownDirectories(setup);
+  const current = (dir: string): string => (dir === resolve(setup.dataDir) ? (own[0] ?? dir) : dir);
   const given = [...paths, ...(from === undefined || from === BACKUP ? [] : [from])];
-  const dirs = [...new Set([...(own === undefined ? [] : [own]), ...given.map(current)])];
-  const staged = dirs.find((dir) => `${dir}${sep}`.startsWith(`${resolve(stagingPathOf(setup.dataDir))}${sep}`));
+  const dirs = [...new Set([...own, ...given.map(current)])];
+  const staging = `${realPathOf(resolve(stagingPathOf(setup.dataDir)))}${sep}`;
+  const staged = dirs.find((dir) => `${realPathOf(dir)}${sep}`.startsWith(staging));
   if (staged !== undefined) throw new Error(`the new data is built in place of ${staged}: move it elsewhere first`);
   const { name, address, port } = setup.machine;
-  const choice = JSON.stringify([from, generation, paths, name, address, port]);
+  const choice = JSON.stringify([from, generation, paths, backupUrlOf(setup.settings), name, address, port]);
   return { dirs, from: from && current(from), generation, choice };
 }
 

@@ -22,6 +22,7 @@ import { inspect, type InspectedDirectory } from '../data/inspect.ts';
 import { withTemporaryDirectory } from '../temporary-files.ts';
 
 const LIST_TIMEOUT_MS = 60_000;
+const REHEARSAL = { name: 'rehearsal', peerUrl: 'https://localhost:2380', token: 'rehearsal' };
 
 export class StoredSurvivors implements Survivors {
   readonly #dirs: readonly string[];
@@ -51,20 +52,24 @@ export class StoredSurvivors implements Survivors {
   }
 
   rehearse(candidate: Candidate): Promise<Restored> {
-    const identity = { name: 'rehearsal', peerUrl: 'https://localhost:2380', token: 'rehearsal' };
     return withTemporaryDirectory('recover', (dir) =>
-      this.restore(candidate, { ...identity, dataDir: join(dir, 'data') }),
+      this.restore(candidate, { ...REHEARSAL, dataDir: join(dir, 'data') }),
     );
   }
 
-  async votersOf(source: string): Promise<readonly ListedMember[]> {
-    if (source === BACKUP)
-      return (await this.rehearse({ source, revision: undefined, detail: '', generation: this.#latestGeneration }))
-        .voters;
-    const members = await withTemporaryDirectory('recover', (dir) =>
-      readMembers({ dataDir: source, walDir: '', workDir: join(dir, 'copy'), committedOnly: false }),
-    );
-    return members.filter(({ isLearner }) => !isLearner).map(listedOf);
+  async votersOf(source: string, workDir?: string): Promise<readonly ListedMember[]> {
+    if (workDir === undefined)
+      return withTemporaryDirectory('recover', (dir) => this.votersOf(source, join(dir, 'copy')));
+    try {
+      if (source === BACKUP) {
+        const latest = { source, revision: undefined, detail: '', generation: this.#latestGeneration };
+        return (await this.restore(latest, { ...REHEARSAL, dataDir: workDir })).voters;
+      }
+      const members = await readMembers({ dataDir: source, walDir: '', workDir, committedOnly: false });
+      return members.filter(({ isLearner }) => !isLearner).map(listedOf);
+    } finally {
+      rmSync(workDir, { recursive: true, force: true });
+    }
   }
 
   restore(candidate: Candidate, { dataDir, name, peerUrl, token }: NewIdentity): Promise<Restored> {

@@ -110,8 +110,9 @@ describe('a second run', () => {
   /** A machine with a backup at revision 70, and a directory at 80. Its member lists `members`. */
   async function machineWith(members: readonly ListedMember[] = [], overrides: Partial<Host> = {}) {
     const host = { ...folderHost(newPath(), [], SILENT), stop: () => Promise.resolve(), ...overrides };
+    const view = { clusterId: 'c', hasQuorum: false, members };
     const api = {
-      observe: () => Promise.resolve({ clusterId: 'c', hasQuorum: false, members }),
+      observe: () => Promise.resolve(view),
     } as unknown as ClusterApi;
     const warnings: string[] = [];
     const report = { ...SILENT, warn: (line: string) => void warnings.push(line) };
@@ -144,7 +145,7 @@ describe('a second run', () => {
     /** Leaves the record as a kill in the last step does. */
     const interrupt = (): void =>
       writeRecord(host.layout, { ...(readRecord(host.layout) as RecoverRecord), isDone: false });
-    return { host, newSetup, survivors, request, run, interrupt, warnings, dataDir: host.layout.dataDir };
+    return { host, view, newSetup, survivors, request, run, interrupt, warnings, dataDir: host.layout.dataDir };
   }
 
   test('init does not start what a refused recovery has restored', async () => {
@@ -164,6 +165,34 @@ describe('a second run', () => {
     }
     expect((await alone.run([])).revision).toBe(80);
     await expect(grown.run([])).rejects.toThrow('--gone q2');
+  });
+
+  test('an interrupted recovery is not completed while the old cluster serves', async () => {
+    const { run, interrupt, view } = await machineWith();
+    await run(['q2']);
+    interrupt();
+    view.hasQuorum = true;
+    await expect(run(['q2'], undefined, ['https://q2:2379'])).rejects.toThrow('serves with a quorum');
+  });
+
+  test('a paused member is not started beside a cluster that has left it out', async () => {
+    const resume = vi.fn<() => void>();
+    const { host, run, view, dataDir } = await machineWith([listed('q2')], { resume });
+    mkdirSync(join(dataDir, 'member'), { recursive: true });
+    writeRecord(host.layout, { paused: [] });
+    view.hasQuorum = true;
+    await expect(run([], undefined, ['https://q2:2379'])).rejects.toThrow('serves with a quorum');
+    expect([resume.mock.calls, readRecord(host.layout)?.paused]).toEqual([[], undefined]);
+  });
+
+  test('init records the cluster as soon as its data could serve', async () => {
+    const { newSetup, dataDir } = await machineWith();
+    const setup = newSetup();
+    setup.context.report.say = (line) => expect(line).not.toContain('Start the member');
+    const bootstrap = (dir: string) => Promise.resolve(void mkdirSync(join(dir, 'member'), { recursive: true }));
+    await expect(init(setup, bootstrap)).rejects.toThrow('Start the member');
+    rmSync(dataDir, { recursive: true });
+    await expect(init(newSetup(), bootstrap)).rejects.toThrow('has lost');
   });
 
   test('an interrupted recovery is not completed with another --from', async () => {
@@ -235,13 +264,33 @@ describe('a second run', () => {
     expect(JSON.parse(out)).toMatchObject({ source: asideDir, revision: 1 });
   });
 
+  test('what an interrupted recovery has put in place neither hides the survivor nor passes for one', async () => {
+    const { dir, command } = await folder();
+    const layout = layoutOf(dir, join(dir, 'data'));
+    await bootstrapDirectory(layout.dataDir, 'q1', 'https://127.0.0.1:2380', 'token');
+    await runQuorate(...command);
+    const record = { ...(readRecord(layout) as RecoverRecord), voters: [listed('q2')], isDone: false };
+    writeRecord(layout, record);
+    const changed = await runQuorate(...command, '--gone', 'q2', '--backup-to', `file://${dir}/other`);
+    expect(changed.error).toContain('choose one with --from');
+    expect(changed.error).toContain(record.asideDir);
+    expect((await runQuorate(...command, '--gone', 'q2', '--from', layout.dataDir)).error).toContain(
+      'holds revision 1',
+    );
+    const again = [...command, '--from', String(record.asideDir)];
+    expect((await runQuorate(...again)).error).toContain('--gone q2');
+    expect((await runQuorate(...again, '--gone', 'q2')).out).toContain('up to revision 1 from');
+    expect(readRecord(layout)).toMatchObject({ asideDir: record.asideDir });
+  });
+
   test('a survivor in data.new is not deleted, and --generation excludes a directory', async () => {
     const { dir, command } = await folder();
-    const survivor = join(dir, 'data.new');
+    const survivor = join(dir, 'data.new/data');
     await bootstrapDirectory(survivor, 'q2', PEER_URL, 'token');
     const { error } = await runQuorate(...command, survivor);
     expect(error).toContain('move it');
-    expect((await runQuorate(...command)).error).toContain('move it');
+    for (const words of [command, command.slice(0, -1)])
+      expect((await runQuorate(...words)).error).toContain('move it');
     expect(existsSync(join(survivor, 'member'))).toBe(true);
     expect((await runQuorate(...command, '--from', work, '--generation', 'g1')).error).toContain('--generation');
   });
