@@ -48,5 +48,7 @@ export const COMMAND_NOTES: Readonly<Record<string, string>> = {
   usage: USAGE,
   undo: `[undo.md](undo.md) explains what it changes. \`-w json\` prints one line: a [list](../src/tools/cli/undo/list-deletions.ts), whose rows have the \`options\` that undo them, or a
 [plan](../src/tools/cli/undo/plan-report.ts), also when applying it fails. \`usage\`, \`undo\` and \`history\` write an unprintable byte of a key as \`\\xNN\` and a backslash as \`\\\\\`, and accept the same.`,
+  inspect: `It also prints the [step](../ARCHITECTURE.md#start-up) that a start with default flags would take, such as \`reopen\`, \`repair\` or \`refuse\` (\`nextStart\` in JSON).
+It does not verify the files for that; \`verify\` does. \`--backup\` needs no key.`,
   history: `It describes values without printing them. With \`--from\`, it needs no running cluster. \`-w json\` prints [these fields](../src/tools/cli/undo/key-history.ts).`,
 };

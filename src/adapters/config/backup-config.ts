@@ -66,7 +66,7 @@ export function readRestoreFromConfig(values: OptionValues): RestoreFromConfig |
 
 function checkUrl(values: OptionValues, name: 'backup-to' | 'restore-from'): void {
   if (URL.parse(values.get(name)) !== null) return;
-  throw invalidValue(`flag --${name}`, redactUrl(values.text(name)), 'it must be a URL, as file:///mnt/backup/prod');
+  throw invalidValue(`flag --${name}`, redactUrl(values.text(name)), 'it must be a URL, as file:///mnt/backup/quorate');
 }
 
 type Duration = 'backup-interval' | 'backup-snapshot-interval' | 'backup-keep';

@@ -7,7 +7,7 @@ export const BACKUP_OPTIONS = [
     type: 'string',
     default: '',
     support: 'supported',
-    help: 'Destination of the continuous backup: a directory (file:///mnt/backup/prod) or a bucket (s3://bucket/prod). Empty disables backups.',
+    help: 'Destination of the continuous backup: a directory (file:///mnt/backup/quorate) or a bucket (s3://bucket/prod). Empty disables backups.',
   },
   {
     name: 'backup-interval',
