@@ -2,6 +2,8 @@
 
 export const CONNECTING = `These options are \`etcdctl\`'s, and may stand before or after the command. Each overrides a variable, such as \`ETCDCTL_DIAL_TIMEOUT\` for \`--dial-timeout\`. On a machine that \`init\` or \`join\` set up, run this as root:
 
+<!-- needs: a machine that init or join set up -->
+
 \`\`\`sh
 export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=/etc/quorate/pki/ca.crt
 export ETCDCTL_CERT=/etc/quorate/pki/client.crt ETCDCTL_KEY=/etc/quorate/pki/client.key
