@@ -98,8 +98,8 @@ export async function recover(setup: Setup, request: RecoveryRequest): Promise<R
   const resumed = await sameRecovery(setup, request);
   if (resumed !== undefined) {
     if (!(await acceptsConnections(peerUrlOf(setup.machine)))) {
-      // The old cluster may have returned meanwhile.
-      refuseQuorum(await observeAll(setup, request));
+      // The old cluster may have returned meanwhile. The new one may be starting, and has no other member.
+      refuseQuorum((await observeAll(setup, request)).filter(({ members }) => othersOf(setup, members).length > 0));
       await requireGone(
         setup,
         resumed.voters,

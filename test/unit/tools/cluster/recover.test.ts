@@ -168,11 +168,19 @@ describe('a second run', () => {
   });
 
   test('an interrupted recovery is not completed while the old cluster serves', async () => {
-    const { run, interrupt, view } = await machineWith();
+    const { run, interrupt, view } = await machineWith([listed('q2')]);
     await run(['q2']);
     interrupt();
     view.hasQuorum = true;
     await expect(run(['q2'], undefined, ['https://q2:2379'])).rejects.toThrow('serves with a quorum');
+  });
+
+  test('an interrupted recovery is completed if its own member begins to serve meanwhile', async () => {
+    const { run, interrupt, view } = await machineWith([{ ...listed('q1'), peerUrls: ['https://q1:2380'] }]);
+    await run(['q2']);
+    interrupt();
+    view.hasQuorum = true;
+    expect((await run(['q2'], undefined, ['https://q1:2379'])).revision).toBe(80);
   });
 
   test('a paused member is not started beside a cluster that has left it out', async () => {
