@@ -109,7 +109,6 @@ export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberSta
     timeoutError: (startMs) => timeouts.errorFor(startMs),
   };
   const installer = makeSnapshotInstaller(made);
-  const { storeSnapshot, onSnapshotTaken } = snapshotStore(made, installer);
   const service = new PeerService({
     server,
     cluster: clusterApi,
@@ -122,8 +121,7 @@ export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberSta
     conditions: () => integrity.peerConditions,
     wantedIndexMin: () => integrity.wantedIndexMin,
     imageForm: backend.imageForm,
-    storeSnapshot,
-    onSnapshotTaken,
+    storeSnapshot: snapshotStore(made, installer),
     onRemoved: () => membership.leave(),
   });
   return { service, admission, partners, logFeed, snapshotDispatch, installer };
@@ -152,35 +150,42 @@ function makeHistoryGuard({ deps, state, consensus }: PeerExchangeDeps, status: 
   });
 }
 
-/** The peer service's callbacks for storing and installing a snapshot from the leader. */
+/** The peer service's callback that stores a snapshot from the leader. */
 function snapshotStore(
   { deps, state, consensus, services, integrity }: PeerExchangeDeps,
   installer: SnapshotInstaller,
-): Pick<PeerServiceDeps, 'storeSnapshot' | 'onSnapshotTaken'> {
+): PeerServiceDeps['storeSnapshot'] {
   const { files } = deps.platform;
   const { databaseDir } = state;
   const { open } = importTools(deps.platform);
-  return {
-    storeSnapshot: async (metadata, database, isImage, sender) => {
-      // Storing it would block the main thread.
-      if (services.server.disk.isStalled) throw diskStalled();
-      integrity.beforeSnapshot();
-      const openImage = isImage ? open : undefined;
-      await storeIncoming(files, databaseDir, metadata, database, { openImage, measures: deps });
+  return async (metadata, database, isImage, sender) => {
+    // Storing it would block the main thread.
+    if (services.server.disk.isStalled) throw diskStalled();
+    integrity.beforeSnapshot();
+    const openImage = isImage ? open : undefined;
+    await storeIncoming(files, databaseDir, metadata, database, { openImage, measures: deps });
+    const discard = (): void => discardIncoming(files, databaseDir, metadata);
+    try {
+      // Read while a failure can still refuse the snapshot. Once the log begins at it, no leader sends it again.
+      const members = incomingMembers({ files, dir: databaseDir, open }, metadata);
       return {
         commit: () => {
           integrity.beforeSnapshotCommit(sender);
           commitIncoming(files, databaseDir, metadata);
         },
-        discard: () => discardIncoming(files, databaseDir, metadata),
+        discard,
+        install: () => {
+          consensus.membership.meet(members);
+          integrity.snapshotStored();
+          installer.begin(metadata);
+          // Last, because it removes a file and can fail.
+          consensus.rejoining.look();
+        },
       };
-    },
-    onSnapshotTaken: (metadata) => {
-      consensus.membership.meet(incomingMembers({ files, dir: databaseDir, open }, metadata));
-      consensus.rejoining.look();
-      integrity.snapshotStored();
-      installer.begin(metadata);
-    },
+    } catch (error) {
+      discard();
+      throw error;
+    }
   };
 }
 

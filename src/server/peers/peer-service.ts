@@ -36,6 +36,8 @@ export interface StoredSnapshot {
   commit(): void;
   /** Deletes the stored snapshot. */
   discard(): void;
+  /** Begins to install its database. Call once the log durably begins at the snapshot. */
+  install(): void;
 }
 
 export interface PeerServiceDeps {
@@ -75,8 +77,6 @@ export interface PeerServiceDeps {
     isImage: boolean,
     sender: bigint,
   ) => Promise<StoredSnapshot>;
-  /** Called once the log durably begins at the snapshot. The callee must install its database. */
-  readonly onSnapshotTaken: (metadata: SnapshotMetadata) => void;
   /** Called when a peer reports that this member was removed. */
   readonly onRemoved: () => void;
 }
@@ -157,7 +157,7 @@ export class PeerService implements PeerHandler {
 
   /** Stores a state that this member has requested (integrity/state-request.ts). The log continues from it. */
   async #adopt(metadata: SnapshotMetadata, store: () => Promise<StoredSnapshot>): Promise<void> {
-    const { server, wantedIndexMin, onSnapshotTaken } = this.#deps;
+    const { server, wantedIndexMin } = this.#deps;
     const { node, core, clock, logger } = server;
     const { index, term } = metadata;
     if (index < (wantedIndexMin() ?? Infinity)) throw new Error('this member does not need that state');
@@ -174,7 +174,7 @@ export class PeerService implements PeerHandler {
     stored.commit();
     node.adoptSnapshot(metadata);
     logger.info("stored a healthy member's state", { index, term });
-    onSnapshotTaken(metadata);
+    stored.install();
   }
 
   /**
@@ -186,8 +186,7 @@ export class PeerService implements PeerHandler {
     metadata: SnapshotMetadata,
     store: () => Promise<StoredSnapshot>,
   ): Promise<void> {
-    const { server, onSnapshotTaken } = this.#deps;
-    const { node, logger } = server;
+    const { node, logger } = this.#deps.server;
     const { index, term } = metadata;
     const stored = await store();
     if (!node.mayFollow(message.term) || node.holds(index, term)) {
@@ -200,7 +199,7 @@ export class PeerService implements PeerHandler {
     stored.commit();
     if (!(await node.installSnapshot(message))) throw new Error('the snapshot was refused');
     logger.info('stored a snapshot from the leader', { index, term });
-    onSnapshotTaken(metadata);
+    stored.install();
   }
 
   #checkTerm({ term }: Message): void {

@@ -41,9 +41,9 @@ function setUp() {
       return {
         commit: () => void state.steps.push(`counts ${index}`),
         discard: () => void state.discarded.push(index),
+        install: () => void state.steps.push(`taken ${index}`),
       };
     },
-    onSnapshotTaken: ({ index }: SnapshotMetadata) => void state.steps.push(`taken ${index}`),
     streams: { receive: () => false },
     historyGuard: { admits: () => true },
     onMessage: () => {},
