@@ -37,6 +37,8 @@ export interface RecoverRecord {
   readonly voters: readonly ListedMember[];
   /** Where the old data goes, if there is any. */
   readonly asideDir?: string | undefined;
+  /** What interrupted runs had restored. Their members may have served, so later revisions must begin above theirs. */
+  readonly supersededDirs?: readonly string[] | undefined;
   readonly isDone?: boolean;
 }
 

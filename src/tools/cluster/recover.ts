@@ -117,9 +117,10 @@ export async function recover(setup: Setup, request: RecoveryRequest): Promise<R
   return { source, revision, gone: [...new Set(othersOf(setup, voters).map(labelOf))] };
 }
 
-/** This machine's data directory, and then the one that an interrupted run has set aside, as far as they exist. */
+/** This machine's data directory, and then those that interrupted runs have set aside, as far as they exist. */
 export function ownDirectories(setup: Setup): string[] {
-  return [setup.dataDir, unfinishedRecovery(setup)?.asideDir ?? []]
+  const record = unfinishedRecovery(setup);
+  return [setup.dataDir, record?.asideDir ?? [], record?.supersededDirs ?? []]
     .flat()
     .filter((dir) => hasData(dir))
     .map((dir) => resolve(dir));
@@ -137,8 +138,8 @@ function installedRecovery(setup: Setup): RecoverRecord | undefined {
   return isSetAside && hasData(setup.dataDir) ? record : undefined;
 }
 
-async function sameRecovery(setup: Setup, { choice }: RecoveryRequest): Promise<RecoverRecord | undefined> {
-  const { context, machine } = setup;
+async function sameRecovery(setup: Setup, { choice, survivors }: RecoveryRequest): Promise<RecoverRecord | undefined> {
+  const { context, machine, dataDir } = setup;
   const record = installedRecovery(setup);
   if (record?.choice !== choice) return undefined;
   // If others have joined since, that recovery has succeeded, and this is a new one.
@@ -146,18 +147,17 @@ async function sameRecovery(setup: Setup, { choice }: RecoveryRequest): Promise<
     .connect()
     .observe([clientUrlOf(machine)])
     .catch(() => undefined);
-  return view !== undefined && view.members.length > 1 ? undefined : record;
+  // A member that is just starting neither responds nor releases its directory.
+  const members = view?.members ?? (await survivors.votersOf(resolve(dataDir)).catch(() => []));
+  return members.length > 1 ? undefined : record;
 }
 
+/** A failure leaves the recovery unfinished, so that the next run still checks the old cluster. */
 async function startRecovered(setup: Setup, record: RecoverRecord): Promise<void> {
   const { host } = setup.context;
   host.start();
-  try {
-    if (host.isManaged) await setup.awaitServing();
-  } finally {
-    // Also after a failure, so that the next run decides anew.
-    writeRecord(host.layout, { ...record, isDone: true, paused: undefined, endpoints: [clientUrlOf(setup.machine)] });
-  }
+  if (host.isManaged) await setup.awaitServing();
+  writeRecord(host.layout, { ...record, isDone: true, paused: undefined, endpoints: [clientUrlOf(setup.machine)] });
 }
 
 async function recoverAnew(
@@ -185,10 +185,10 @@ async function recoverAnew(
     await requireGone(setup, record.voters, request.gone);
   };
   const replaceData = async (): Promise<void> => {
-    // The record keeps naming the real survivor, not what an interrupted run has restored.
-    if (installedRecovery(setup) !== undefined && source !== resolve(dataDir)) await setup.setDataAside();
+    if (source !== resolve(dataDir)) await supersedeInstalled(setup);
     setup.writeConfiguration([]);
-    record = { ...record, asideDir: hasData(dataDir) ? asidePath(dataDir) : ownDirectories(setup)[0] };
+    const asideDir = hasData(dataDir) ? asidePath(dataDir) : ownDirectories(setup)[0];
+    record = { ...record, asideDir, supersededDirs: unfinishedRecovery(setup)?.supersededDirs };
     writeRecord(layout, { ...record, endpoints: request.endpoints });
     await setup.setDataAside(record.asideDir);
     staging.install();
@@ -209,6 +209,15 @@ async function recoverAnew(
     { name: START, run: () => startRecovered(setup, record) },
   ]);
   return record;
+}
+
+/** Sets aside what an interrupted run has restored. `asideDir` keeps naming the real survivor. */
+async function supersedeInstalled(setup: Setup): Promise<void> {
+  const record = installedRecovery(setup);
+  if (record === undefined) return;
+  const path = asidePath(setup.dataDir);
+  writeRecord(setup.context.host.layout, { ...record, supersededDirs: [...(record.supersededDirs ?? []), path] });
+  await setup.setDataAside(path);
 }
 
 /** `laterVoters` are those of the states that may be newer than the chosen one, which lacks a voter that joined later. */

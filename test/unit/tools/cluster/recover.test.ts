@@ -16,7 +16,7 @@ import { layoutOf, type Host } from '#tools/cluster/host.ts';
 import { init } from '#tools/cluster/init.ts';
 import { acceptsConnections } from '#tools/cluster/preflight.ts';
 import { readRecord, writeRecord, type RecoverRecord } from '#tools/cluster/record.ts';
-import { planRecovery, recover, type RecoveryRequest, type Survivors } from '#tools/cluster/recover.ts';
+import { ownDirectories, planRecovery, recover, type RecoveryRequest, type Survivors } from '#tools/cluster/recover.ts';
 import { BACKUP, chooseCandidate, maybeNewer, type Candidate } from '#tools/cluster/recovery-plan.ts';
 import { newCa } from '#tools/cluster/settings.ts';
 import { Setup } from '#tools/cluster/setup.ts';
@@ -145,7 +145,7 @@ describe('a second run', () => {
     /** Leaves the record as a kill in the last step does. */
     const interrupt = (): void =>
       writeRecord(host.layout, { ...(readRecord(host.layout) as RecoverRecord), isDone: false });
-    return { host, view, newSetup, survivors, request, run, interrupt, warnings, dataDir: host.layout.dataDir };
+    return { host, api, view, newSetup, survivors, request, run, interrupt, warnings, dataDir: host.layout.dataDir };
   }
 
   test('init does not start what a refused recovery has restored', async () => {
@@ -181,6 +181,37 @@ describe('a second run', () => {
     interrupt();
     view.hasQuorum = true;
     expect((await run(['q2'], undefined, ['https://q1:2379'])).revision).toBe(80);
+  });
+
+  test('a recovery whose member failed to start is not completed while the old cluster serves', async () => {
+    const { host, run, view } = await machineWith([listed('q2')], { isManaged: true, isFailing: () => true });
+    await expect(run(['q2'], undefined, ['https://q2:2379'])).rejects.toThrow('exits at each start');
+    expect(readRecord(host.layout)?.endpoints).toEqual(['https://q2:2379']);
+    view.hasQuorum = true;
+    await expect(run(['q2'], undefined, ['https://q2:2379'])).rejects.toThrow('serves with a quorum');
+  });
+
+  test('an interrupted recovery is not completed once its stopped member lists other voters', async () => {
+    const { run, interrupt, api, survivors } = await machineWith();
+    await run(['q2']);
+    interrupt();
+    api.observe = () => Promise.reject(new Error('down'));
+    expect((await run([])).revision).toBe(80);
+    interrupt();
+    survivors.votersOf = () => Promise.resolve([listed('q1'), listed('q2')]);
+    await expect(run([])).rejects.toThrow('--gone q2');
+  });
+
+  test('a superseded directory is still a survivor after a second interruption', async () => {
+    const { run, interrupt, newSetup, request } = await machineWith();
+    await run(['q2'], BACKUP);
+    interrupt();
+    const setup = newSetup();
+    vi.spyOn(setup, 'writeConfiguration').mockImplementation(() => {
+      throw new Error('interrupted');
+    });
+    await expect(recover(setup, request(['q2'], OTHER))).rejects.toThrow('interrupted');
+    expect(ownDirectories(setup).map((dir) => readFileSync(join(dir, 'source'), 'utf8'))).toEqual([BACKUP]);
   });
 
   test('a paused member is not started beside a cluster that has left it out', async () => {
