@@ -24,7 +24,9 @@ it(
 
 const binaries = findBinaries();
 const reason =
-  binaries === undefined ? 'no kube-apiserver in KUBEBUILDER_ASSETS (see docs/internals/compliance.md)' : missingIn(binaries);
+  binaries === undefined
+    ? 'no kube-apiserver in KUBEBUILDER_ASSETS (see docs/internals/compliance.md)'
+    : missingIn(binaries);
 if (reason !== undefined) console.info(`skipped: the compliance checks on a local control plane: ${reason}`);
 
 it.skipIf(reason !== undefined)(
