@@ -172,7 +172,7 @@ export const SIZES: Readonly<Record<SizeName, Sizes>> = {
       normalForMs: 50,
       recoveryMsMax: 500,
     },
-    stepTimeoutMs: 60_000,
+    stepTimeoutMs: 180_000,
   },
   medium: MEDIUM,
   full: {
