@@ -181,7 +181,8 @@ describe('etcd metrics', () => {
     const methods = Array.from({ length: 45 }, (_, i) => grpc.method('unary', 's', `M${i}`));
     const requests = 300_000;
     const round = (): number => {
-      const startedMs = performance.now();
+      // CPU time, because other processes share the cores.
+      const before = process.threadCpuUsage();
       for (let i = 0; i < requests; i++) {
         const method = methods[i % methods.length];
         method?.started();
@@ -190,7 +191,8 @@ describe('etcd metrics', () => {
         method?.messageSent(50);
         method?.handled(0, 0.0003);
       }
-      return ((performance.now() - startedMs) * 1000) / requests;
+      const { user, system } = process.threadCpuUsage(before);
+      return (user + system) / requests;
     };
     const microseconds = Math.min(round(), round(), round());
     expect(microseconds).toBeLessThan(0.5);
