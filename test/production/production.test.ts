@@ -22,7 +22,7 @@ function describeClusters(
   name: string,
   link: LinkOptions,
   flags: string[],
-  body: (cluster: () => ProductionCluster) => void,
+  body: (cluster: () => ProductionCluster, kind: string) => void,
 ): void {
   for (const kind of targetKinds()) {
     const isMissing = kind === 'etcd' && etcdBinDir() === undefined;
@@ -34,12 +34,12 @@ function describeClusters(
       });
       afterEach(() => cluster?.closeClients());
       afterAll(() => cluster?.stop());
-      body(() => cluster!);
+      body(() => cluster!, kind);
     });
   }
 }
 
-describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4'], (cluster) => {
+describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4'], (cluster, kind) => {
   const atFollower = async () => cluster().connect(await cluster().follower());
   const overLink = async (link: LinkOptions) => cluster().connectOver(await cluster().follower(), link);
   const countOf = async (prefix: string) =>
@@ -138,9 +138,17 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
       const client = await atFollower();
       const leases = await grantLeases(client, 300, 3600);
       const holders = new Set<string>();
+      // etcd 3.5 sometimes leaves a waiter blocked, so its client asks again. quorate gets one attempt.
+      const lock = async (request: object, retries = kind === 'etcd' ? 4 : 0): Promise<LockResponse> => {
+        if (retries === 0) return client.unary<LockResponse>('v3lockpb.Lock', 'Lock', request);
+        // The pause lets the cancelled call delete its key first.
+        return client
+          .unary<LockResponse>('v3lockpb.Lock', 'Lock', request, { timeoutMs: 8000 })
+          .catch(() => sleep(2000).then(() => lock(request, retries - 1)));
+      };
       await all(leases.length, async (at) => {
         const name = `locks/${at % 100}`;
-        const { key } = await client.unary<LockResponse>('v3lockpb.Lock', 'Lock', { name, lease: leases[at] });
+        const { key } = await lock({ name, lease: leases[at] });
         expect(holders.has(name)).toBe(false);
         holders.add(name);
         await sleep(5);
