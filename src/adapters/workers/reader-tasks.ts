@@ -1,12 +1,12 @@
 /** The tasks that scan the entire database on a reader thread (server/state/readers.ts). */
 import { unreachable } from '#core/base/assert.ts';
-import { FoldedCrc32c } from '#core/base/folded-crc32c.ts';
 import type { Reader } from '#core/mvcc/backend.ts';
 import { HashKvJob } from '#core/mvcc/hash-kv.ts';
 import { type PackedLayer, packedState } from '#core/mvcc/packed-layer.ts';
 import type { FileSystem } from '#core/ports/file-system.ts';
 import type { Job } from '#core/ports/job.ts';
 import type { WorkerTask } from '#server/state/readers.ts';
+import { GatheredCrc32c } from '../storage/checksums.ts';
 import { SnapshotFileJob } from '../storage/bbolt/snapshot-file-job.ts';
 
 /** `base` reads the backend, and `layers` holds the writes that are not yet committed to it. */
@@ -19,7 +19,7 @@ export function taskJob(
   const state = packedState(base, layers);
   switch (task.kind) {
     case 'hashKv':
-      return new HashKvJob({ ...task, pin: () => state.share() }, task.revision, [], new FoldedCrc32c());
+      return new HashKvJob({ ...task, pin: () => state.share() }, task.revision, [], new GatheredCrc32c());
     case 'snapshot':
       return new SnapshotFileJob(files, task.path, state, task.meta);
     default:

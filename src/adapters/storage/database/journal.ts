@@ -10,7 +10,6 @@
  *   A checkpoint can therefore start again at any time, and its position is not stored.
  * - The journal is committed in the same transaction as all other tables.
  */
-import { crc32 } from 'node:zlib';
 import { isReadFailure } from '#core/base/read-failure.ts';
 import {
   EMPTY,
@@ -26,6 +25,7 @@ import { messageOf } from '#core/base/thrown.ts';
 import type { Reader } from '#core/mvcc/backend.ts';
 import { MapLayer } from '#core/mvcc/layer.ts';
 import { unpackSegment } from '#core/mvcc/packed-layer.ts';
+import { crc32 } from '../checksums.ts';
 import type { FileWrite } from './block-writer.ts';
 import { TableSums } from './table-sums.ts';
 

@@ -1,5 +1,6 @@
 import type { EntryInit } from '#core/gen/raftpb.ts';
 import { crc32cOfView } from '#core/base/crc32c.ts';
+import { NATIVE_BYTES_MIN, crc32cRange } from '../checksums.ts';
 import { FRAME_HEADER_BYTES, RecordType, paddingOf } from './format.ts';
 
 const INITIAL_BYTES = 64 << 10;
@@ -125,7 +126,10 @@ export class RecordEncoder {
 
   #closeRecord(start: number, dataStart: number, dataEnd: number): void {
     const buf = this.#buf;
-    const crc = crc32cOfView(this.#crc, this.#view, dataStart, dataEnd);
+    const crc =
+      dataEnd - dataStart < NATIVE_BYTES_MIN
+        ? crc32cOfView(this.#crc, this.#view, dataStart, dataEnd)
+        : crc32cRange(this.#crc, buf, dataStart, dataEnd);
     this.#crc = crc;
     const crcStart = start + FRAME_HEADER_BYTES + 3;
     const crcEnd = putVarint(buf, crcStart, crc);

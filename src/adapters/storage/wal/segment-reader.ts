@@ -1,9 +1,9 @@
 import { ifReadable, isReadFailure } from '#core/base/read-failure.ts';
 import { getUint32LE } from '#core/base/bytes.ts';
-import { crc32cRange } from '#core/base/crc32c.ts';
 import { WireError } from '#core/base/wire.ts';
 import { decodeRecord } from '#core/gen/walpb.ts';
 import type { File } from '#core/ports/file-system.ts';
+import { crc32cRange } from '../checksums.ts';
 import { WalCorruptError, WalUnreadableError } from './errors.ts';
 import { FRAME_HEADER_BYTES, RecordType, SECTOR_BYTES, paddingOf } from './format.ts';
 

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import { crc32c, crc32cOfView, crc32cRange } from '#core/base/crc32c.ts';
-import { FoldedCrc32c } from '#core/base/folded-crc32c.ts';
 import { SeededRandom } from '#core/base/random.ts';
 
 /** Reference implementation: bit by bit from the polynomial. */
@@ -31,22 +30,5 @@ test('gives the same checksum for any alignment and any split of the input', () 
     expect(crc32cRange(0, view, start, end)).toBe(expected);
     expect(crc32cOfView(0, new DataView(view.buffer, view.byteOffset), start, end)).toBe(expected);
     expect(crc32cRange(crc32cRange(0, view, start, cut), view, cut, end)).toBe(expected);
-  }
-});
-
-test('FoldedCrc32c gives the same checksum as crc32c at every length, for any split of the input', () => {
-  const random = new SeededRandom(12);
-  const memory = Uint8Array.from({ length: 40_000 }, () => random.below(256));
-  for (const bytesMax of [3, 20, 700, 40_000]) {
-    const folded = new FoldedCrc32c();
-    let expected = 0;
-    expect(folded.value).toBe(0);
-    for (let part = 0; part < 150; part++) {
-      const view = memory.subarray(random.below(20), 20 + random.below(bytesMax));
-      const start = Math.max(0, view.length - 1 - random.below(bytesMax));
-      folded.take(view, start, view.length);
-      expected = crc32cRange(expected, view, start, view.length);
-      expect(folded.value, `part ${part} of up to ${bytesMax} bytes`).toBe(expected);
-    }
   }
 });
