@@ -12,14 +12,25 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-/** As compareBytes, where the first operand is the `length` bytes of `bytes` from `start`. */
-export function compareBytesAt(bytes: Uint8Array, start: number, length: number, b: Uint8Array): number {
+/**
+ * As compareBytes, where the first operand is the `length` bytes of `bytes` from `start`. Both must be known to
+ * be equal before the offset `from`.
+ */
+export function compareBytesAt(bytes: Uint8Array, start: number, length: number, b: Uint8Array, from = 0): number {
   const n = length < b.length ? length : b.length;
-  for (let i = 0; i < n; i++) {
+  for (let i = from; i < n; i++) {
     const d = (bytes[start + i] as number) - (b[i] as number);
     if (d !== 0) return d;
   }
   return length - b.length;
+}
+
+/** The length of the common prefix, which must be known to be at least `from`. */
+export function commonPrefixBytes(a: Uint8Array, b: Uint8Array, from = 0): number {
+  const n = a.length < b.length ? a.length : b.length;
+  let at = from;
+  while (at < n && a[at] === b[at]) at++;
+  return at;
 }
 
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {

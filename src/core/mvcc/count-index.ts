@@ -4,7 +4,7 @@
  * length, in memory and in table `runs`.
  */
 import { assert, must } from '../base/assert.ts';
-import { compareBytes, copyBytes, getUint32BE, putUint32BE } from '../base/bytes.ts';
+import { commonPrefixBytes, compareBytes, compareBytesAt, copyBytes, getUint32BE, putUint32BE } from '../base/bytes.ts';
 import { Slab } from '../base/slab.ts';
 import type { ScanReader } from './overlay.ts';
 
@@ -321,10 +321,20 @@ export class CountIndex {
     }
     let low = 0;
     let high = this.#blocks.length - 1;
+    // Keys between two that share a prefix with `key` share the shorter of the two prefixes.
+    let lowShared = 0;
+    let highShared = 0;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
-      if (compareBytes((this.#blocks[middle] as Block).start, key) <= 0) low = middle;
-      else high = middle - 1;
+      const { start } = this.#blocks[middle] as Block;
+      const shared = commonPrefixBytes(start, key, Math.min(lowShared, highShared));
+      if (compareBytesAt(start, 0, start.length, key, shared) <= 0) {
+        low = middle;
+        lowShared = shared;
+      } else {
+        high = middle - 1;
+        highShared = shared;
+      }
     }
     this.#lastBlock = low;
     return low;

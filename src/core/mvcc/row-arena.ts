@@ -5,6 +5,7 @@
 import { assert } from '../base/assert.ts';
 import { getUint32LE, putUint32LE } from '../base/bytes.ts';
 import { DELETED } from './row-bytes.ts';
+import { HEAD_BYTES, headOf, type SearchKey } from './search-key.ts';
 
 /** An address is a block number followed by this many bits of offset. */
 const OFFSET_BITS = 16;
@@ -27,6 +28,8 @@ export class RowArena {
   #blocks: Uint8Array[] = [];
   /** The buffer of each block. Asking a block for it takes longer than making a view. */
   #buffers: ArrayBuffer[] = [];
+  /** A view of each block, for comparing four bytes at a time. */
+  #words: DataView[] = [];
   #longValues: Uint8Array[] = [];
   /** The size of the last block, and how much of it is taken. */
   #blockBytes = 0;
@@ -55,6 +58,7 @@ export class RowArena {
     const fork = new RowArena();
     fork.#blocks = this.#blocks.slice();
     fork.#buffers = this.#buffers.slice();
+    fork.#words = this.#words.slice();
     fork.#longValues = this.#longValues.slice();
     fork.#blockBytes = this.#blockBytes;
     fork.#used = this.#used;
@@ -74,35 +78,29 @@ export class RowArena {
   }
 
   /**
-   * Looks for `key` among rows that are in key order, at the indexes [from, to). Returns its index, or the complement (~) of the index that it
-   * would have. Keys between two that share a prefix with `key` share the shorter of the two prefixes, so comparisons start after it.
+   * Has the sign of compareBytes(the row's key, key). Both must be known to be equal before the offset `from`. They are
+   * also equal before the offset Math.abs(result) - 1.
    */
-  search(addresses: readonly number[], key: Uint8Array, from = 0, to = addresses.length): number {
-    const keyBytes = key.length;
-    let low = from;
-    let high = to;
-    let lowShared = 0;
-    let highShared = 0;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const address = addresses[middle] as number;
-      const block = this.#block(address);
-      const otherBytes = getUint32LE(block, address & OFFSET_MASK) | 0;
-      const start = (address & OFFSET_MASK) + HEADER_BYTES;
-      const length = otherBytes < keyBytes ? otherBytes : keyBytes;
-      let at = lowShared < highShared ? lowShared : highShared;
-      while (at < length && block[start + at] === key[at]) at++;
-      const order = at < length ? (block[start + at] as number) - (key[at] as number) : otherBytes - keyBytes;
-      if (order === 0) return middle;
-      if (order < 0) {
-        low = middle + 1;
-        lowShared = at;
-      } else {
-        high = middle;
-        highShared = at;
-      }
-    }
-    return ~low;
+  compare(address: number, key: SearchKey, from: number): number {
+    const words = this.#words[address >>> OFFSET_BITS] as DataView;
+    const start = (address & OFFSET_MASK) + HEADER_BYTES;
+    const ownBytes = words.getInt32(start - HEADER_BYTES, true);
+    const { words: other, length: otherBytes } = key;
+    const length = ownBytes < otherBytes ? ownBytes : otherBytes;
+    let at = from;
+    while (at + HEAD_BYTES <= length && words.getInt32(start + at, true) === other.getInt32(at, true)) at += HEAD_BYTES;
+    const own = headOf(words, start + at, start + length);
+    const others = headOf(other, at, length);
+    if (own !== others) return own < others ? ~at : at + 1;
+    if (ownBytes === otherBytes) return 0;
+    return ownBytes < otherBytes ? ~at : at + 1;
+  }
+
+  /** The head of the row's key at the offset `from`: see headOf. */
+  head(address: number, from: number): number {
+    const words = this.#words[address >>> OFFSET_BITS] as DataView;
+    const start = (address & OFFSET_MASK) + HEADER_BYTES;
+    return headOf(words, start + from, start + words.getInt32(start - HEADER_BYTES, true));
   }
 
   #block(address: number): Uint8Array {
@@ -121,6 +119,7 @@ export class RowArena {
     const buffer = new ArrayBuffer(this.#blockBytes);
     this.#buffers.push(buffer);
     this.#blocks.push(new Uint8Array(buffer));
+    this.#words.push(new DataView(buffer));
     this.#used = 0;
   }
 }

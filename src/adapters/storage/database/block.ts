@@ -5,12 +5,12 @@
  * The head has one checksum, which covers the bounds, all keys and the short values. Each long value follows the head
  * with a checksum of its own, so a read verifies only the value that it uses.
  */
-import { crc32 } from 'node:zlib';
 import { EMPTY, compareBytesAt, getUint32LE, putUint32LE } from '#core/base/bytes.ts';
 import { copyRange } from '#core/base/slab.ts';
 import { ALL_TABLES, type Table, type ValueVisitor } from '#core/mvcc/backend.ts';
 import { ROWS } from '#core/mvcc/row-bytes.ts';
 import { DamagedDataError } from '#core/base/damage.ts';
+import { crc32 } from '../checksums.ts';
 
 const WORD_BYTES = 4;
 /** Header offsets. The checksum at offset 0 covers the rest of the head. */
@@ -143,6 +143,7 @@ export class Block {
   #longStart: number;
   /** The row whose long value was verified last. Scans often visit a value more than once. */
   #verifiedRow = -1;
+  #prefixBytes: number | undefined;
 
   /**
    * Verifies the head of the block in the first `sizeBytes` of `bytes`. With `load`, only the head is there yet. Throws
@@ -210,13 +211,19 @@ export class Block {
     return this.endsAfter(key) && this.compareLower(key) <= 0;
   }
 
-  /** The index of the row with this key, or the complement (~) of the index that it would have. Starts at row `from`. */
+  /**
+   * The index of the row with this key, or the complement (~) of the index that it would have. Starts at row `from`. The
+   * block must cover the key, because the bounds' common prefix is not compared.
+   */
   search(key: Uint8Array, from = 0): number {
+    const bytes = this.#bytes;
+    const skipped = (this.#prefixBytes ??= this.#commonPrefixBytes());
     let low = from;
     let high = this.count;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const order = this.compareKey(middle, key);
+      const start = this.#rowStart(middle);
+      const order = compareBytesAt(bytes, start + WORD_BYTES, keyBytesAt(bytes, start), key, skipped);
       if (order === 0) return middle;
       if (order < 0) low = middle + 1;
       else high = middle;
@@ -273,6 +280,16 @@ export class Block {
     if (end > this.sizeBytes) throw new DamagedDataError(this.#table, 'a block is truncated');
     if (row !== this.#verifiedRow) this.#load?.(this.#longStart, end);
     return this.#bytes.subarray(this.#longStart, end);
+  }
+
+  #commonPrefixBytes(): number {
+    const bytes = this.#bytes;
+    const lower = this.#lowerStart();
+    const upper = this.#end(0);
+    const length = Math.min(upper - lower, this.#end(1) - upper);
+    let at = 0;
+    while (at < length && bytes[lower + at] === bytes[upper + at]) at++;
+    return at;
   }
 
   #lowerStart(): number {

@@ -28,14 +28,57 @@ function walk(map: RowMap, from = '') {
   return rows;
 }
 
+/** Keys that defeat a node's prefix or its heads, or that sit on their edges. */
+const KEY_SHAPES: Record<string, (random: SeededRandom, count: number) => string> = {
+  'several long prefixes': (random) =>
+    `/registry/${['pods', 'podtemplates', 'leases/kube-node-lease'][random.below(3)]}/n-${random.below(3000)}`,
+  'equal heads': (random) =>
+    `${random.below(3)}${'x'.repeat(40)}${random.below(20)}${'y'.repeat(9)}${random.below(60)}`,
+  'prefixes of each other': (random) => 'k' + '\0'.repeat(random.below(1100)) + '\xff'.repeat(random.below(3)),
+  'bytes around the sign bit': (random) =>
+    Array.from({ length: 1 + random.below(9) }, () => '\0\x7f\x80\xff'[random.below(4)]).join(''),
+  'mostly ascending': (random, count) => String(100_000 + (random.below(20) === 0 ? random.below(count + 1) : count)),
+};
+
 describe('RowMap', () => {
+  test.each(Object.entries(KEY_SHAPES))('it and its forks equal sorted lists, for keys with %s', (_, keyOf) => {
+    const random = new SeededRandom(7);
+    const generations: [RowMap, Map<string, string>][] = [];
+    let [map, model] = [new RowMap(), new Map<string, string>()];
+    for (let i = 0; i < 4000; i++) {
+      if (random.below(400) === 0) {
+        generations.push([map, model]);
+        // A commit that fails abandons its fork.
+        map.fork().set(fromBinaryString(keyOf(random, i)), fromBinaryString('abandoned'));
+        [map, model] = [map.fork(), new Map(model)];
+      }
+      const key = keyOf(random, i);
+      expect(map.set(fromBinaryString(key), fromBinaryString(String(i)))).toBe(!model.has(key));
+      model.set(key, String(i));
+    }
+    expect(generations.length).toBeGreaterThan(3);
+    for (const [rows, expected] of [...generations, [map, model] as const]) {
+      const sorted = [...expected].sort(([a], [b]) => (a < b ? -1 : 1));
+      expect(walk(rows).join() === sorted.join()).toBe(true);
+      const cursor = rows.cursor();
+      for (let i = 0; i < 200; i++) {
+        const whole = keyOf(random, random.below(4000));
+        const text = i % 4 === 0 ? whole.slice(0, random.below(whole.length + 1)) : whole;
+        const key = fromBinaryString(text);
+        expect(textOf(rows.get(key))).toBe(expected.get(text));
+        expect(cursor.seek(key) ? textOf(cursor.key) : undefined).toBe(sorted.find(([k]) => k >= text)?.[0]);
+        expect(textOf(rows.last(key)?.key)).toBe(sorted.findLast(([k]) => k < text)?.[0]);
+      }
+    }
+  });
+
   test.each([1, 2, 3, 4, 5, 6])('equals a sorted list of rows, seed %i', (seed) => {
     const random = new SeededRandom(seed);
     const map = new RowMap();
     const model = new Map<string, string | undefined>();
     let key = fromBinaryString('a');
     for (let i = 0; i < 4000; i++) {
-      // The same key object is sometimes reused, because the map caches its last lookup.
+      // A key that was just looked up is often the next to be set.
       if (random.below(2) === 0) key = fromBinaryString(randomKey(random));
       const value = randomValue(random);
       expect(map.set(key, value)).toBe(!model.has(toBinaryString(key)));
