@@ -12,13 +12,14 @@
  *   commit that lags behind the write buffer.
  */
 import { assert } from '../base/assert.ts';
-import { getUint32LE, putUint32LE } from '../base/bytes.ts';
+import { EMPTY, getUint32LE, putUint32LE } from '../base/bytes.ts';
 import type { Cursor, ValueVisitor } from './backend.ts';
-import { HistValue, histMain, histSameKey, histSub } from './key-index.ts';
+import { HistValue, histKey, histMain, histSameKey, histSeekKey, histSub } from './key-index.ts';
 import { KeyValueHead } from './key-value.ts';
 import type { ScanReader } from './overlay.ts';
 import { type PackedLayer, RowPacker, unpackSegment } from './packed-layer.ts';
-import { RowVersion } from './row-version.ts';
+import { Revision } from './revision.ts';
+import type { Links, VersionLinks } from './version-links.ts';
 
 export interface CompactionScan {
   /**
@@ -45,35 +46,47 @@ export interface ScanResult {
   readonly next: Uint8Array | undefined;
 }
 
-/** Finds the length of the user's value in a row of table `rev`, without a copy of the row. */
-class ValueLength implements ValueVisitor {
+/** Reads what the scan needs of a row of table `rev`, without a copy of the row. VERSION has its revision. */
+class ScannedRow implements ValueVisitor {
   readonly #head = new KeyValueHead();
+  /** The row's key in `hist`. */
+  histKey = EMPTY;
+  valueBytes = 0;
 
   take(bytes: Uint8Array, start: number, end: number): void {
-    this.#head.read(bytes, start, end);
-  }
-
-  of(row: Cursor): number {
-    row.visitValue(this);
-    return this.#head.valueEnd - this.#head.valueStart;
+    const head = this.#head;
+    head.read(bytes, start, end);
+    this.histKey = histKey(bytes.subarray(head.keyStart, head.keyEnd), VERSION.main, VERSION.sub);
+    this.valueBytes = head.valueEnd - head.valueStart;
   }
 }
 
-const VERSION = new RowVersion();
+const VERSION = new Revision();
+const ROW = new ScannedRow();
 const HIST_VALUE = new HistValue();
-const VALUE_LENGTH = new ValueLength();
 
-/** Scans up to `rowsMax` rows. */
-export function scanCompaction(reader: ScanReader, scan: CompactionScan, rowsMax: number): ScanResult {
+/** Scans up to `rowsMax` rows. The result is the same with `links` and without. */
+export function scanCompaction(
+  reader: ScanReader,
+  scan: CompactionScan,
+  rowsMax: number,
+  links?: VersionLinks,
+): ScanResult {
   const dead: DeadVersion[] = [];
   const rows = reader.cursor('rev');
   const history = reader.cursor('hist');
   let more = rows.seek(scan.position);
   for (let done = 0; more && done < rowsMax; done++) {
     rows.visitKey(VERSION);
-    more = VERSION.main <= scan.to;
+    const { main, sub, isTombstone } = VERSION;
+    more = main <= scan.to;
     if (!more) break;
-    collectRow(scan, rows, history, dead);
+    rows.visitValue(ROW);
+    const known = main > scan.from && main < scan.to ? links?.of(main, sub) : undefined;
+    const isNewest = known === undefined ? searchIndex(scan, history, dead) : followLinks(scan, known, dead);
+    if (!isNewest || (isTombstone && main < scan.to)) {
+      dead.push({ histKey: ROW.histKey, isTombstone, valueBytes: ROW.valueBytes });
+    }
     more = rows.next();
   }
   const next = more ? rows.key : undefined;
@@ -82,20 +95,35 @@ export function scanCompaction(reader: ScanReader, scan: CompactionScan, rowsMax
   return { dead, next };
 }
 
-/** Collects an older version that the current row replaces, and the row itself if it is dead. VERSION has its revision. */
-function collectRow({ from, to }: CompactionScan, rows: Cursor, history: Cursor, dead: DeadVersion[]): void {
-  const { main, sub, isTombstone } = VERSION;
-  const newest = VERSION.at(rows, to);
-  assert(history.seek(newest), 'a revision is missing from the index', { main, sub });
+/**
+ * Collects the older version that the current row replaces, unless the scan has passed it. Returns whether the row is
+ * the newest of its key at the compact revision.
+ */
+function searchIndex({ from, to }: CompactionScan, history: Cursor, dead: DeadVersion[]): boolean {
+  const { main, sub } = VERSION;
+  const own = ROW.histKey;
+  assert(history.seek(histSeekKey(own, to)), 'a revision is missing from the index', { main, sub });
   const isNewest = histMain(history.key) === main && histSub(history.key) === sub;
-  const older = (isNewest ? history.next() : history.seek(VERSION.before(rows))) ? history.key : undefined;
-  if (older !== undefined && histSameKey(older, newest) && histMain(older) < from) {
+  const hasNext = isNewest
+    ? history.next()
+    : history.seek(sub > 0 ? histSeekKey(own, main, sub - 1) : histSeekKey(own, main - 1));
+  if (hasNext && histSameKey(history.key, own) && histMain(history.key) < from) {
     history.visitValue(HIST_VALUE);
-    dead.push({ histKey: older, isTombstone: HIST_VALUE.isTombstone, valueBytes: HIST_VALUE.valueBytes });
+    dead.push({ histKey: history.key, isTombstone: HIST_VALUE.isTombstone, valueBytes: HIST_VALUE.valueBytes });
   }
-  if (!isNewest || (isTombstone && main < to)) {
-    dead.push({ histKey: VERSION.own(rows), isTombstone, valueBytes: VALUE_LENGTH.of(rows) });
+  return isNewest;
+}
+
+/**
+ * As searchIndex, for a row after `from` and before `to`. Links do not lead to or from a tombstone's successor, which
+ * does not matter there: the previous compaction has deleted older tombstones, and this one deletes the others anyway.
+ */
+function followLinks({ from, to }: CompactionScan, { previous, nextMain }: Links, dead: DeadVersion[]): boolean {
+  if (previous !== undefined && previous.main < from) {
+    const { main, sub, valueBytes } = previous;
+    dead.push({ histKey: histSeekKey(ROW.histKey, main, sub), isTombstone: false, valueBytes });
   }
+  return nextMain > to;
 }
 
 /** For another thread. A row's value is the tombstone flag and the value's length. */

@@ -11,6 +11,7 @@ import type { CompactionHash } from './hash-kv.ts';
 import { RevisionHasher } from './revision-hasher.ts';
 import { FINISHED_COMPACT_REV, encodeMetaRevision } from './meta.ts';
 import { encodeRevision } from './revision.ts';
+import type { VersionLinks } from './version-links.ts';
 import type { WriteBuffer } from './write-buffer.ts';
 
 /**
@@ -21,6 +22,7 @@ export type BackgroundScanner = (scan: CompactionScan, onResult: (result: ScanRe
 
 export interface CompactionPlan extends Omit<CompactionScan, 'position'> {
   readonly scanner?: BackgroundScanner | undefined;
+  readonly links: VersionLinks;
   /**
    * Whether to hash the history between `from` and `to` before deleting it. Valid only if that history is still
    * complete.
@@ -82,14 +84,17 @@ export class CompactionJob implements Job<number> {
   }
 
   close(): void {
+    // The links of an unfinished job lead to versions that it has deleted, and the next job would count them again.
+    if (this.#finished) this.#plan.links.dropBefore(this.#plan.to);
+    else this.#plan.links.clear();
     this.#plan.onClose();
   }
 
   #scan(position: Uint8Array, units: number): void {
-    const { from, to, scanner } = this.#plan;
+    const { from, to, scanner, links } = this.#plan;
     const scan = { from, to, position };
     this.#isScanning = this.#buffer.flushes >= this.#scannableAtFlush && scanner?.(scan, this.#scanned) === true;
-    if (!this.#isScanning) this.#scanned(scanCompaction(this.#buffer, scan, units));
+    if (!this.#isScanning) this.#scanned(scanCompaction(this.#buffer, scan, units, links));
   }
 
   /** Only step() deletes, so a result that arrives after close() cannot reach a database that was installed since. */

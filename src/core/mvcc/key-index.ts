@@ -148,10 +148,10 @@ export function histAfterKey(row: Uint8Array): Uint8Array {
   return out;
 }
 
-/** From a row of hist: where the newest version of its user key at or before main revision `main` would be. */
-export function histSeekKey(row: Uint8Array, main: number): Uint8Array {
-  const out = row.slice();
-  putInverted(out, row.length - HIST_INVERTED_BYTES, main, SUB_MAX);
+/** From a row of hist: where the newest version of its user key at or before (main, sub) would be. */
+export function histSeekKey(row: Uint8Array, main: number, sub = SUB_MAX): Uint8Array {
+  const out = ROWS.copyOf(row);
+  putInverted(out, row.length - HIST_INVERTED_BYTES, main, sub);
   return out;
 }
 

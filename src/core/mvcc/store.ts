@@ -34,6 +34,7 @@ import { revisionMain } from './revision.ts';
 import { StagedTxn } from './staged-txn.ts';
 import type { Snapshot } from './snapshot.ts';
 import { kvAt, prevKvOf, versionAt } from './version-lookup.ts';
+import { VersionLinks } from './version-links.ts';
 import type { WriteBuffer } from './write-buffer.ts';
 import { type TxnHost, WriteTxn } from './write-txn.ts';
 
@@ -56,6 +57,7 @@ export class MvccStore implements RangeSource {
   #compactRev = NEVER_COMPACTED;
   #finishedCompactRev = NEVER_COMPACTED;
   #counts: CountIndex;
+  readonly #links = new VersionLinks();
   readonly #txnHost: TxnHost;
   #txn: WriteTxn | undefined;
   /** Whether a compaction job is under way: there is at most one. */
@@ -83,6 +85,7 @@ export class MvccStore implements RangeSource {
     this.#hashesNextCompaction = false;
     this.#compactionHashes.length = 0;
     this.#previous = undefined;
+    this.#links.clear();
     this.#counts = this.#load();
     this.observer?.reset();
   }
@@ -164,6 +167,7 @@ export class MvccStore implements RangeSource {
     const txn: StagedTxn = new StagedTxn({
       buffer: stage,
       counts,
+      links: this.#links,
       totals: this.totals,
       observer: this.observer,
       currentRev: this.#currentRev,
@@ -178,7 +182,9 @@ export class MvccStore implements RangeSource {
       givenUp: () => {
         stage.close();
         this.#txn = undefined;
-        if (txn.span !== undefined) this.observer?.reset();
+        if (txn.span === undefined) return;
+        this.#links.clear();
+        this.observer?.reset();
       },
     });
     this.#txn = txn;
@@ -293,6 +299,7 @@ export class MvccStore implements RangeSource {
       to: this.#compactRev,
       hashes,
       scanner,
+      links: this.#links,
       onDeleted: (histRow, valueBytes) => this.observer?.compacted(histRow, valueBytes),
       onFinished: (revision, hash, deletedRows) => {
         this.totals.compactedRows += deletedRows;
@@ -346,6 +353,7 @@ export class MvccStore implements RangeSource {
     const store = this;
     return {
       buffer: this.buffer,
+      links: this.#links,
       totals: this.totals,
       get observer() {
         return store.observer;

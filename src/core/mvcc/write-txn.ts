@@ -15,6 +15,7 @@ import { encodeRevision } from './revision.ts';
 import { ROWS } from './row-bytes.ts';
 import type { ScanReader } from './overlay.ts';
 import type { Snapshot } from './snapshot.ts';
+import type { VersionLinks } from './version-links.ts';
 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
@@ -30,6 +31,7 @@ export interface TxnHost {
   readonly currentRev: number;
   readonly compactRev: number;
   readonly counts: CountIndex;
+  readonly links: VersionLinks;
   readonly totals: OperationTotals;
   readonly observer: StoreObserver | undefined;
   /** The newest version of `key` with main revision at most `revision`; undefined if there is none or it is a tombstone. */
@@ -128,7 +130,7 @@ export class WriteTxn implements RangeSource {
     const ownKey = ROWS.copyOf(key);
     const previous = this.getVersion(ownKey);
     const main = this.#begin + 1;
-    const sub = this.#beginChange();
+    const sub = this.#beginChange(previous);
     const createRevision = previous?.createRevision ?? main;
     const version = {
       main,
@@ -141,7 +143,6 @@ export class WriteTxn implements RangeSource {
     this.#tally.versionSum =
       (this.#tally.versionSum + Math.imul(createRevision, 31) + version.version + value.length) | 0;
     const kv = encodeKeyValue(key, createRevision, main, version.version, value, lease);
-    // Write `cur` first: the buffer remembers the position of the key object that was just looked up.
     buffer.put('cur', ownKey, encodePointer(version));
     buffer.put('rev', encodeRevision(main, sub), kv);
     buffer.put('hist', histKey(ownKey, main, sub), encodeHist(version));
@@ -255,15 +256,16 @@ export class WriteTxn implements RangeSource {
   }
 
   /** Returns the change's sub revision. */
-  #beginChange(): number {
+  #beginChange(previous: KeyVersion | undefined): number {
     this.#found = undefined;
+    this.#host.links.add(this.#begin + 1, this.#changes, previous);
     return this.#changes++;
   }
 
   #delete(key: Uint8Array, previous: KeyVersion): void {
     const { buffer } = this.#host;
     const main = this.#begin + 1;
-    const sub = this.#beginChange();
+    const sub = this.#beginChange(previous);
     const row = encodeTombstone(key);
     const ownKey = keyOf(row);
     buffer.put('rev', encodeRevision(main, sub, true), row);
