@@ -5,7 +5,7 @@ import type { Message } from '#core/gen/raftpb.ts';
 import type { OutgoingSnapshot } from '#server/peers/peer-transport.ts';
 import { CHECKSUM_BYTES, withChecksum } from './codec/checksum.ts';
 import { FrameBuffer } from './codec/frame-buffer.ts';
-import { putMessage } from './codec/message-codec.ts';
+import { putMessage } from './codec/framing.ts';
 import { messageSize } from './codec/stream-codec.ts';
 import { readResponse, type PeerResponse } from './dialer.ts';
 import { hexId, requestHeaders } from './headers.ts';
@@ -94,8 +94,9 @@ export class SnapshotSender {
     const context = this.#context;
     const address = this.#urls.pick();
     if (address === undefined) return 'no usable URL';
-    const head = new FrameBuffer(messageSize(message));
-    putMessage(message, head);
+    const frame = new FrameBuffer(messageSize(message));
+    putMessage(message, frame);
+    const head = frame.finish();
     const body = bodyOf(source);
     const request = context.dialer.request(address, {
       method: 'POST',
@@ -109,7 +110,7 @@ export class SnapshotSender {
     const abort = (): void => void request.destroy(new Error('stopped'));
     signal.addEventListener('abort', abort);
     const response = responseTo(request);
-    const writing = this.#write(request, head.finish(), body);
+    const writing = this.#write(request, head, body);
     try {
       // An early response or a broken connection also ends the upload. Both settle `response`.
       await Promise.race([writing, response.catch(() => {})]);

@@ -5,7 +5,7 @@
 import type { ServerResponse } from 'node:http';
 import { MessageType, type Message } from '#core/gen/raftpb.ts';
 import type { Counter } from '#core/ports/metrics.ts';
-import { FrameBuffer } from './codec/frame-buffer.ts';
+import { FrameBuffer, sharedBytes } from './codec/frame-buffer.ts';
 import { MessageEncoder } from './codec/message-codec.ts';
 import { MsgAppEncoder } from './codec/msgapp-codec.ts';
 import type { StreamEncoder } from './codec/stream-codec.ts';
@@ -79,9 +79,9 @@ export class StreamWriter {
     if (connection === undefined) return;
     while (this.#queue.size > 0 && connection.unwrittenBytes < UNWRITTEN_BYTES_MAX) {
       const { messages, bytes } = this.#queue.take(BATCH_BYTES);
-      const out = new FrameBuffer(bytes);
+      const out = new FrameBuffer(bytes - sharedBytes(messages));
       for (const message of messages) connection.encoder.encode(message, out);
-      this.#write(connection, out.finish());
+      this.#write(connection, out.segments());
     }
   }
 
@@ -102,14 +102,15 @@ export class StreamWriter {
     response.end();
   }
 
-  #write(connection: Connection, bytes: Uint8Array): void {
-    connection.unwrittenBytes += bytes.length;
+  #write(connection: Connection, segments: readonly Uint8Array[]): void {
+    const bytes = segments.reduce((sum, { length }) => sum + length, 0);
+    connection.unwrittenBytes += bytes;
     connection.stalledSince ??= this.#context.clock.monotonicMs();
-    writeBodyPart(connection.response, bytes, (error) => {
+    writeBodyPart(connection.response, segments, (error) => {
       if (error !== undefined && error !== null) return;
       this.#sentBytes ??= this.#context.metrics.peerSentBytes.with(hexId(this.#peer));
-      this.#sentBytes.inc(bytes.length);
-      connection.unwrittenBytes -= bytes.length;
+      this.#sentBytes.inc(bytes);
+      connection.unwrittenBytes -= bytes;
       connection.stalledSince = connection.unwrittenBytes > 0 ? this.#context.clock.monotonicMs() : undefined;
       if (this.#connection === connection) this.flush();
     });
@@ -122,7 +123,7 @@ export class StreamWriter {
       if (stalledSince === undefined) {
         const out = new FrameBuffer(0);
         connection.encoder.encodeHeartbeat(out);
-        this.#write(connection, out.finish());
+        this.#write(connection, out.segments());
       } else if (clock.monotonicMs() - stalledSince >= timing.writeMs) {
         this.#detach(`a write did not leave for ${timing.writeMs} ms`);
         return;
@@ -162,10 +163,17 @@ const LF = 0x0a;
 /**
  * Writes the next part of a response whose headers are sent. A short part is framed here and written at once. Node
  * would split it into four socket writes and defer them to the next tick, so a follower would wait for its entries
- * while the leader applies earlier ones.
+ * while the leader applies earlier ones. `segments` must not be empty.
  */
-export function writeBodyPart(response: ServerResponse, bytes: Uint8Array, done: (error?: Error | null) => void): void {
+export function writeBodyPart(
+  response: ServerResponse,
+  segments: readonly Uint8Array[],
+  done: (error?: Error | null) => void,
+): void {
   const { socket } = response;
+  const bytes = segments.at(-1) as Uint8Array;
+  // Node gathers these and the last one into a single system call.
+  for (let at = 0; at < segments.length - 1; at++) response.write(segments[at]);
   // A corked response buffers earlier parts, which this one must not overtake.
   const isDirect = response.chunkedEncoding && !response.writableCorked && socket?.writable === true;
   if (isDirect && bytes.length > 0 && bytes.length <= FRAMED_BYTES_MAX) socket.write(chunkOf(bytes), done);

@@ -68,6 +68,20 @@ export function batchCases(subject: Subject): void {
     await first;
   });
 
+  test('one batch stores many large values, twice in a row', async () => {
+    const lengths = [
+      40_000, 500_000, 1_048_576, 7, 1_048_577, 1_048_000, 1_040_000, 900_000, 1_500_000, 500_001, 33_000,
+    ];
+    for (const round of [0, 100]) {
+      const values = lengths.map((length, i) => Buffer.alloc(length, `${round + i}:`));
+      await commit(subject(), (batch) => values.forEach((value, i) => batch.put('rev', bytes(`key ${i}`), value)));
+      withView(subject(), (view) => {
+        const equal = values.map((value, i) => value.equals(view.get('rev', bytes(`key ${i}`)) ?? bytes('')));
+        expect(equal).not.toContain(false);
+      });
+    }
+  });
+
   test('a batch of 20,000 rows becomes visible atomically', async () => {
     const rows = 20_000;
     const key = (i: number): Uint8Array => bytes(`key ${String(i).padStart(8, '0')}`);

@@ -1,8 +1,8 @@
 /** The message stream (etcd-behaviour §9.2): each message is its length in eight bytes, big endian, and its protobuf bytes. */
-import { sharedWriter } from '#core/base/wire.ts';
-import { MessageType, decodeMessage, writeMessage, type Message, type MessageInit } from '#core/gen/raftpb.ts';
+import { MessageType, decodeMessage, type Message, type MessageInit } from '#core/gen/raftpb.ts';
 import { ChunkBuffer } from './chunk-buffer.ts';
 import type { FrameBuffer } from './frame-buffer.ts';
+import { putMessage } from './framing.ts';
 import {
   MESSAGE_BYTES_MAX,
   checkLength,
@@ -12,13 +12,6 @@ import {
 } from './stream-codec.ts';
 
 const LINK_HEARTBEAT: MessageInit = { type: MessageType.MsgHeartbeat };
-
-/** Length and message. */
-export function putMessage(message: MessageInit, out: FrameBuffer): void {
-  const writer = sharedWriter();
-  writeMessage(message, writer);
-  out.sized(writer.view());
-}
 
 export class MessageEncoder implements StreamEncoder {
   encode(message: Message, out: FrameBuffer): void {

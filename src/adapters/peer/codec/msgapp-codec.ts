@@ -10,11 +10,10 @@
  * index. A type 2 frame sets both, and a type 1 frame advances the index.
  */
 import { EMPTY } from '#core/base/bytes.ts';
-import { sharedWriter } from '#core/base/wire.ts';
-import { MessageType, decodeEntry, decodeMessage, writeEntry, type Entry, type Message } from '#core/gen/raftpb.ts';
+import { MessageType, decodeEntry, decodeMessage, type Entry, type Message } from '#core/gen/raftpb.ts';
 import { ChunkBuffer } from './chunk-buffer.ts';
 import type { FrameBuffer } from './frame-buffer.ts';
-import { putMessage } from './message-codec.ts';
+import { putEntry, putMessage } from './framing.ts';
 import {
   FrameError,
   MESSAGE_BYTES_MAX,
@@ -61,11 +60,7 @@ export class MsgAppEncoder implements StreamEncoder {
   #putEntries(message: Message, out: FrameBuffer): void {
     out.byte(FrameType.Entries);
     out.uint64(message.entries.length);
-    for (const entry of message.entries) {
-      const writer = sharedWriter();
-      writeEntry(entry, writer);
-      out.sized(writer.view());
-    }
+    for (const entry of message.entries) putEntry(entry, out);
     out.uint64(message.commit);
     this.#tracked.index += message.entries.length;
   }

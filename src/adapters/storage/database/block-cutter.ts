@@ -3,6 +3,7 @@
  * block. So a block ends at the first page boundary where little space is wasted: after one page for small rows, and
  * after several for rows of a few kilobytes.
  */
+import { commonPrefixBytes, successor } from '#core/base/bytes.ts';
 import { HEADER_BYTES } from '../lmdb/page-format.ts';
 import { type BlockContent, type BlockRow, EMPTY_BLOCK_BYTES, rowBytes, rowKey, rowKeyBytes } from './block.ts';
 
@@ -75,7 +76,14 @@ export class BlockCutter {
       else if (this.#pagesOf(this.#sizeOf(this.#heldBytes)) === 1) this.#balance();
     }
     this.#completeHeld();
-    this.blocks.push({ lower: this.#lower, upper, rows: this.#rows });
+    const last = this.#rows.at(-1);
+    if (upper.length === 0 && last !== undefined && last.longValue.length > BLOCK_BYTES_MAX) {
+      // The next append rewrites the table's last block, so an empty one follows a large value.
+      const bound = successor(rowKey(last));
+      this.blocks.push({ lower: this.#lower, upper: bound, rows: this.#rows }, { lower: bound, upper, rows: [] });
+    } else {
+      this.blocks.push({ lower: this.#lower, upper, rows: this.#rows });
+    }
   }
 
   /** Ends a block after `count` rows, and returns the rows that must be added again. */
@@ -138,7 +146,5 @@ export class BlockCutter {
 
 /** The shortest key that is above `last` and not above `next`. */
 function separator(last: Uint8Array, next: Uint8Array): Uint8Array {
-  let common = 0;
-  while (common < last.length && last[common] === next[common]) common++;
-  return next.subarray(0, common + 1);
+  return next.subarray(0, commonPrefixBytes(last, next) + 1);
 }

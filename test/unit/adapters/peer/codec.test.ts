@@ -1,9 +1,10 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { EMPTY } from '#core/base/bytes.ts';
-import { MessageType, encodeMessage, type Message } from '#core/gen/raftpb.ts';
+import { MessageType, encodeEntry, encodeMessage, type Message } from '#core/gen/raftpb.ts';
 import { ChunkBuffer } from '#adapters/peer/codec/chunk-buffer.ts';
-import { FrameBuffer } from '#adapters/peer/codec/frame-buffer.ts';
+import { FrameBuffer, sharedBytes } from '#adapters/peer/codec/frame-buffer.ts';
+import { putEntry, putMessage } from '#adapters/peer/codec/framing.ts';
 import { MessageDecoder, MessageEncoder } from '#adapters/peer/codec/message-codec.ts';
 import { ENTRIES_PER_FRAME_MAX, MsgAppDecoder, MsgAppEncoder } from '#adapters/peer/codec/msgapp-codec.ts';
 import {
@@ -91,6 +92,35 @@ const appends: fc.Arbitrary<Message[]> = fc
   });
 
 const cuts = fc.array(fc.integer({ min: 1, max: 60 }), { maxLength: 200 });
+
+describe('framing', () => {
+  const dataLength = fc.constantFrom(0, 1, 120, 127, 128, 16_370, 16_383, 16_384, 70_000);
+
+  function sized(bytes: Uint8Array): Buffer {
+    const length = Buffer.alloc(8);
+    length.writeUInt32BE(bytes.length, 4);
+    return Buffer.concat([length, bytes]);
+  }
+
+  test('writes the bytes of the generated encoders, and does not copy large entries', () => {
+    fc.assert(
+      fc.property(anyMessage, fc.array(dataLength, { minLength: 4 }), fc.nat(600), (plain, lengths, capacity) => {
+        const entries = plain.entries.map((each, i) => ({ ...each, data: Buffer.alloc(lengths[i] ?? 0, `${i}abc`) }));
+        const message = { ...plain, entries };
+        const out = new FrameBuffer(capacity);
+        putMessage(message, out);
+        for (const each of entries) putEntry(each, out);
+        const segments = out.segments();
+        const expected = [encodeMessage(message), ...entries.map((each) => encodeEntry(each))].map(sized);
+        expect(Buffer.concat(segments).equals(Buffer.concat(expected))).toBe(true);
+        const large = entries.map(({ data }) => data).filter(({ length }) => length >= 16_384);
+        expect(large.every((data) => segments.includes(data))).toBe(true);
+        expect(sharedBytes([message])).toBe(Buffer.concat(large).length);
+      }),
+      { seed: 1 },
+    );
+  });
+});
 
 describe('chunk buffer', () => {
   test('returns the pushed bytes for any chunk and read sizes', () => {
@@ -264,7 +294,10 @@ describe('msgapp stream', () => {
     out.byte(1);
     out.uint64(3);
     // The third one does not fit any more.
-    for (let i = 0; i < 3; i++) out.sized(new Uint8Array(Buffer.from(`221e${'00'.repeat(30)}`, 'hex')));
+    for (let i = 0; i < 3; i++) {
+      out.uint64(32);
+      out.copy(new Uint8Array(Buffer.from(`221e${'00'.repeat(30)}`, 'hex')));
+    }
     expect(() => decoder.decode(out.finish())).toThrow(FrameError);
   });
 });

@@ -6,14 +6,22 @@ import { expect, onTestFinished, test } from 'vitest';
 import { writeBodyPart } from '#adapters/peer/stream-writer.ts';
 
 /** Short and long parts take different paths to the socket, and an empty chunk would end the body. */
-const PARTS = [1, 0, 15, 16, 4000, 4001, 2, 3_000_000, 3, 256].map((length, i) => String(i).repeat(length));
+const PARTS = [1, 0, 15, 16, 4000, 4001, 2, 3_000_000, 3, 256].map((length, i) =>
+  `${i}abcdef`.repeat(length).slice(0, length),
+);
+
+/** A long part of even length comes in several segments, of which the last is short. */
+function segmentsOf(part: string): Buffer[] {
+  const isSplit = part.length > 100 && part.length % 2 === 0;
+  return (isSplit ? [part.slice(0, 9), part.slice(9, -5), part.slice(-5)] : [part]).map((text) => Buffer.from(text));
+}
 
 async function serve(isSpread: boolean): Promise<number> {
   const respond = async (response: ServerResponse) => {
     response.flushHeaders();
     const written = [];
     for (const part of PARTS) {
-      written.push(new Promise((resolve) => writeBodyPart(response, Buffer.from(part), resolve)));
+      written.push(new Promise((resolve) => writeBodyPart(response, segmentsOf(part), resolve)));
       if (isSpread) await new Promise(setImmediate);
     }
     await Promise.all(written);

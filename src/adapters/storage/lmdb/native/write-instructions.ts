@@ -19,16 +19,17 @@ const JUMP = 3;
 const END = 0;
 
 const HEADER_BYTES = 12;
-const CHUNK_BYTES = 256 * 1024;
+/** Chunks are reused. Fresh memory for a large value would take longer to fault in than to fill. */
+const CHUNK_BYTES = 2 * 1024 ** 2;
 const CHUNK_START = 8;
 /** Space reserved in every chunk for a jump or an end. */
 const CHUNK_RESERVE_BYTES = 24;
 /** A larger value gets memory of its own. */
-const INLINE_VALUE_BYTES_MAX = 32 * 1024;
+const INLINE_VALUE_BYTES_MAX = CHUNK_BYTES / 2;
 /** A value of this size fits into one page of any size. */
 const SINGLE_PAGE_BYTES = 4000;
 /** Chunks beyond this number are freed after a large transaction. */
-const IDLE_CHUNKS_MAX = 16;
+const IDLE_CHUNKS_MAX = 2;
 
 /** Instructions grow from the front, the values they point to from the back. */
 class Chunk {

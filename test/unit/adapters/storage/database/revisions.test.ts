@@ -2,9 +2,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { encodeRevision } from '#core/mvcc/revision.ts';
+import { WriteInstructions } from '#adapters/storage/lmdb/native/write-instructions.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { commit, withView } from '../../../../conformance/backend/support.ts';
 
@@ -90,6 +91,22 @@ test('appended revisions take less than 1.2 times the size of their values', asy
     });
   }
   expect(backend.sizeInUseBytes()).toBeLessThan(1.2 * rows * valueBytes);
+  backend.close();
+  rmSync(dir, { recursive: true });
+});
+
+test('an append does not write the previous large value again', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
+  const backend = openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
+  const puts = vi.spyOn(WriteInstructions.prototype, 'put');
+  const [rows, valueBytes] = [10, 40_000];
+  for (let revision = 1; revision <= rows; revision++) {
+    await commit(backend, (batch) => batch.put('rev', encodeRevision(revision, 0), new Uint8Array(valueBytes)));
+  }
+  const large = puts.mock.calls.filter(([, , value]) => value.length > valueBytes);
+  puts.mockRestore();
+  expect(large.length).toBe(rows);
+  withView(backend, (view) => expect(view.last('rev')?.key).toEqual(encodeRevision(rows, 0)));
   backend.close();
   rmSync(dir, { recursive: true });
 });
