@@ -20,8 +20,10 @@ export const SLICE_GROWTH = {
   commit: { share: 0.35, min: 0.35 / 16, max: 0.35 * 8 },
   /** WriteScheduler, for the chunks of large responses. */
   send: { share: 1, min: 0.05, max: 4 },
-  /** WatchDriver, in work units per write. Otherwise unsynced watchers would fall ever further behind many writers. */
-  watchCatchUp: { share: 8, min: 128, max: 2048 },
+  /** WriteScheduler, for watch events. Sending a large write to three watchers takes almost as long as the write. */
+  stream: { share: 1, min: 0, max: 16 },
+  /** WatchDriver, in work units per unit written. Otherwise unsynced watchers would fall ever further behind the writers. */
+  watchCatchUp: { share: 8, min: 128, max: 4096 },
 } as const satisfies Record<string, SliceGrowth>;
 
 export function grownSlice({ share, min, max }: SliceGrowth, otherWork: number): number {

@@ -139,6 +139,10 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     );
   }
 
+  get isStreaming(): boolean {
+    return this.scheduler.isStreaming;
+  }
+
   flush(): boolean {
     const hasResponded = this.#hasResponded;
     this.#hasResponded = false;
@@ -534,7 +538,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   #onDrain(): void {
     this.#updateSocketBacklog(0);
     if (this.#socket.writableLength === 0) this.writer.releaseInFlight();
-    if (this.scheduler.hasReady) this.queued();
+    if (this.scheduler.hasReady) this.#owner.writeScheduler.drained(this);
     const resume = this.#resumeReading;
     this.#resumeReading = undefined;
     resume?.();

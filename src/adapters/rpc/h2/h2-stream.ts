@@ -191,6 +191,10 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
 
   // ---- QueuedSender ----
 
+  get isBidirectional(): boolean {
+    return !this.#isRemoteClosed;
+  }
+
   canSend(): boolean {
     return this.sendWindow > 0 && this.backlogBytes > 0 && !this.#isOver;
   }

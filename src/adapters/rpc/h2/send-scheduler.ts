@@ -9,6 +9,8 @@ import { WINDOW_DEFAULT } from './protocol.ts';
 export interface QueuedSender {
   /** Whether the sender is in the scheduler's queue. Only SendScheduler changes it. */
   isScheduled: boolean;
+  /** Whether the client can still send too, as on a watch stream. Default: false. */
+  readonly isBidirectional?: boolean;
   /** Number of queued bytes. */
   readonly backlogBytes: number;
   /**
@@ -24,6 +26,8 @@ export interface QueuedSender {
 export class SendScheduler {
   /** The connection's send window in bytes. */
   window = WINDOW_DEFAULT;
+  /** Whether the latest pump() that wrote anything served a bidirectional stream. */
+  isStreaming = false;
   readonly #ready = new Queue<QueuedSender>();
   readonly #touched: QueuedSender[] = [];
 
@@ -54,6 +58,7 @@ export class SendScheduler {
       this.#touched.push(sender);
       this.add(sender);
     }
+    if (writes > 0) this.isStreaming = this.#touched.some((sender) => sender.isBidirectional === true);
     for (const sender of this.#touched.splice(0)) sender.afterSending();
     return writes;
   }

@@ -4,6 +4,9 @@
  * All small responses are written immediately. Large responses are written in chunks, round-robin across connections,
  * and only a few chunks per iteration. A put takes several iterations, and would otherwise wait in each of them for
  * every client that lists keys or catches up on a watch.
+ *
+ * Watch events get more chunks in a long iteration. Their volume follows the writes, so with a fixed number of chunks
+ * the watchers of a busy member would fall ever further behind.
  */
 
 import type { Clock } from '#core/ports/clock.ts';
@@ -18,6 +21,8 @@ export interface ScheduledWriter {
   isFlushDue: boolean;
   /** Whether data is queued and both the send window and the socket have capacity for it. */
   readonly hasChunk: boolean;
+  /** Whether the last chunk had messages of a bidirectional stream, such as a watch. */
+  readonly isStreaming: boolean;
   /** Writes control frames and small responses. Returns whether there was a small response since the last flush. */
   flush(): boolean;
   /** Writes one chunk. `isQuiet` means that no small calls are expected, so the chunk may be large. */
@@ -34,6 +39,10 @@ export class WriteScheduler {
   #respondedMs = -Infinity;
   /** End of the previous iteration's writes, if writers were left waiting. The event loop has not slept since. */
   #leftMs: number | undefined;
+  /** End of the previous iteration's writes, plus the time spent on streaming writers since. */
+  #endedMs = -Infinity;
+  /** How long streaming writers may still send until the next iteration's writes. */
+  #streamingMs = 0;
 
   constructor(clock: Clock, budget: Pick<MemoryBudget, 'isFull'>) {
     this.#budget = budget;
@@ -46,6 +55,15 @@ export class WriteScheduler {
     sender.isFlushDue = true;
     this.#due.push(sender);
     this.#schedule();
+  }
+
+  /**
+   * As add(), for a writer whose socket has become empty. A TLS socket does so only in the iteration after a write, so
+   * a streaming writer must continue from here to send more than one chunk per iteration.
+   */
+  drained(sender: ScheduledWriter): void {
+    if (this.#streamingMs > 0 && sender.isStreaming && sender.hasChunk) this.#endedMs += this.#stream(sender);
+    this.add(sender);
   }
 
   #schedule(): void {
@@ -66,7 +84,9 @@ export class WriteScheduler {
     }
     const nowMs = this.#clock.monotonicMs();
     if (hasResponded) this.#respondedMs = nowMs;
+    this.#streamingMs = 0;
     if (this.#waiting.size > 0) this.#sendChunks(nowMs);
+    else this.#endedMs = nowMs;
   }
 
   #sendChunks(startMs: number): void {
@@ -84,7 +104,31 @@ export class WriteScheduler {
       nowMs = this.#clock.monotonicMs();
       if (--owed <= 0 && nowMs >= endMs) break;
     }
-    this.#leftMs = this.#waiting.size > 0 ? nowMs : undefined;
+    this.#streamingMs = grownSlice(SLICE_GROWTH.stream, startMs - this.#endedMs) - (nowMs - startMs);
+    this.#endedMs = nowMs + this.#sendStreams();
+    this.#leftMs = this.#waiting.size > 0 ? this.#endedMs : undefined;
     if (this.#waiting.size > 0) this.#schedule();
+  }
+
+  /** Sends further chunks of streaming writers, round-robin, while they have time left. Returns the time used. */
+  #sendStreams(): number {
+    let usedMs = 0;
+    for (const sender of this.#waiting) {
+      if (this.#streamingMs <= 0) break;
+      if (!sender.isStreaming) continue;
+      this.#waiting.delete(sender);
+      if (sender.hasChunk) usedMs += this.#stream(sender);
+      if (sender.hasChunk) this.#waiting.add(sender);
+    }
+    return usedMs;
+  }
+
+  /** Sends one chunk of a streaming writer. Returns the time used. */
+  #stream(sender: ScheduledWriter): number {
+    const startMs = this.#clock.monotonicMs();
+    sender.sendChunk(false);
+    const usedMs = this.#clock.monotonicMs() - startMs;
+    this.#streamingMs -= usedMs;
+    return usedMs;
   }
 }

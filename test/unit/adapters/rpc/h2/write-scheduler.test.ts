@@ -12,6 +12,7 @@ function setUp(held = { isFull: false }) {
     let left = chunks;
     scheduler.add({
       isFlushDue: false,
+      isStreaming: false,
       get hasChunk() {
         return left > 0;
       },

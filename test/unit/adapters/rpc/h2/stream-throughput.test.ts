@@ -1,0 +1,81 @@
+/** How much a connection sends per event-loop iteration if its writes complete later, as those of a TLS socket do. */
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
+import { WRITE_CHUNK_BYTES } from '#adapters/rpc/h2/socket-capacity.ts';
+import type { CallOpener, TransportCall } from '#adapters/rpc/transport.ts';
+import { silentLogger } from '#core/ports/logger.ts';
+import {
+  block,
+  data,
+  F,
+  frame,
+  headers,
+  message,
+  PREFACE,
+  settings,
+  T,
+  uint32,
+} from '../../../../support/h2-frames.ts';
+import { FakeClock } from '../fake-clock.ts';
+
+const INITIAL_WINDOW_SIZE = 4;
+const WINDOW_BYTES = 2 ** 30;
+const CHUNK_MS = 1;
+
+/** The chunks sent in an iteration whose other work takes `othersMs`, on a stream with an endless backlog. */
+async function chunksPerIteration(othersMs: number, isHalfClosed: boolean): Promise<number> {
+  const clock = new FakeClock();
+  const calls: TransportCall[] = [];
+  const ignore = (): void => {};
+  const opener: CallOpener = {
+    maxReceiveBytes: 1024,
+    open: (_, call) => {
+      calls.push(call);
+      return { message: ignore, halfClosed: ignore, reset: ignore, drained: ignore };
+    },
+  };
+  const completions: (() => void)[] = [];
+  let writtenBytes = 0;
+  const socket = new Duplex({
+    read: ignore,
+    writev: (parts, done) => {
+      const bytes = parts.reduce((sum, { chunk }) => sum + (chunk as Buffer).length, 0);
+      writtenBytes += bytes;
+      clock.advance(CHUNK_MS * Math.round(bytes / WRITE_CHUNK_BYTES));
+      completions.push(done);
+    },
+  });
+  const iterate = async (): Promise<void> => {
+    clock.advance(othersMs);
+    while (completions.length > 0) completions.shift()?.();
+    await setImmediate();
+  };
+  new H2Transport({ opener, clock, logger: silentLogger }).accept(socket as Socket);
+  const windows = [settings([INITIAL_WINDOW_SIZE, WINDOW_BYTES]), frame(T.WindowUpdate, 0, 0, uint32(WINDOW_BYTES))];
+  const request = [headers(1, block()), data(1, message('hi'), isHalfClosed ? F.EndStream : 0)];
+  socket.push(Buffer.concat([PREFACE, ...windows, ...request]));
+  while (calls.length === 0) await setImmediate();
+  const response = new Uint8Array(WRITE_CHUNK_BYTES);
+  for (let count = 0; count < 100; count++) calls[0]?.sendMessage(response);
+  await iterate();
+  await iterate();
+  const bytesBefore = writtenBytes;
+  await iterate();
+  socket.destroy();
+  return Math.round((writtenBytes - bytesBefore) / WRITE_CHUNK_BYTES);
+}
+
+it.each([
+  [0, 1],
+  [8, 8],
+  [100, 16],
+])('after %d ms of other work, a watch stream sends %d chunks of 1 ms', async (othersMs, chunks) => {
+  expect(await chunksPerIteration(othersMs, false)).toBe(chunks);
+});
+
+it('a large response sends one chunk, however long the other work takes', async () => {
+  expect(await chunksPerIteration(8, true)).toBe(1);
+});
