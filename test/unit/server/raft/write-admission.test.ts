@@ -285,6 +285,30 @@ describe('WriteAdmission', () => {
     expect([client.refused, member.admission.queued]).toEqual([0, 0]);
   });
 
+  it.each([
+    ['the member', 15_000],
+    ['the member', 40_000],
+    ['its leader', 15_000],
+    ['its leader', 40_000],
+  ])('refuses no write at 60 percent load after %s has paused for 2 s, with objects of %d bytes', (paused, bytes) => {
+    const member = new Member(1024 ** 3);
+    const client = clientOf('pods', 1.5, bytes, { applyMs: 0.4, timeoutMs: 5000 });
+    member.commitMs = 4;
+    member.run(1000, client);
+    if (paused === 'the member') {
+      member.clock.advance(2000);
+      client.due += 2000 * client.perMs;
+    } else {
+      member.isStalled = true;
+      member.run(2000, client);
+      member.isStalled = false;
+    }
+    member.run(4000, client);
+    expect(client.latenciesMs.at(-1)).toBeLessThan(10);
+    member.run(100);
+    expect([member.admission.refused, client.latenciesMs.length]).toEqual([0, 7000 * client.perMs]);
+  });
+
   it('proposes the queued writes even if a full window of earlier proposals was lost', () => {
     const [member, client] = [new Member(), clientOf('pods', 1, 100_000)];
     member.isStalled = true;
