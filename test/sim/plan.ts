@@ -68,6 +68,8 @@ export interface Knobs {
   readonly hasStorageThread?: boolean;
   /** See WriteAdmissionDeps. */
   readonly writeWindowBytes?: number;
+  /** The size of the index of missed watch events. Default: 0, so all history is read from the store. */
+  readonly missedEventBytes?: number;
 }
 
 export interface ClientPlan {

@@ -4,6 +4,7 @@ import { DAMAGE_MUTATIONS } from './damage-mutations.ts';
 import { DATA_LOSS_MUTATIONS } from './data-loss-mutations.ts';
 import { LARGE_WRITE_MUTATIONS } from './large-write-mutations.ts';
 import { SNAPSHOT_MUTATIONS } from './snapshot-mutations.ts';
+import { WATCH_MUTATIONS } from './watch-mutations.ts';
 
 interface Edit {
   readonly file: string;
@@ -270,6 +271,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   ...DAMAGE_MUTATIONS,
   ...LARGE_WRITE_MUTATIONS,
   ...SNAPSHOT_MUTATIONS,
+  ...WATCH_MUTATIONS,
 ];
 
 function mutation(name: string, ...edits: readonly Edit[]): SourceMutation {

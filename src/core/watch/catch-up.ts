@@ -2,7 +2,8 @@ import { assert } from '../base/assert.ts';
 import type { FanOut } from './fan-out.ts';
 import { LargeRound, type LargeRoundDeps } from './large-round.ts';
 import { Matched } from './matched.ts';
-import type { HistoryChunk, WatchHistory } from './ports.ts';
+import type { MissedHistory } from './missed-history.ts';
+import { type HistoryChunk, UNIT_BYTES, type WatchHistory } from './ports.ts';
 import type { WatchResponseEncoder } from './watch-response-encoder.ts';
 import { SharedEvent } from './shared-event.ts';
 import { PREV_KV } from './variant.ts';
@@ -14,8 +15,7 @@ export const ROUND_ROWS_MAX = 1000;
 const ROUND_BYTES_MAX = 4 << 20;
 /** Bounds the memory of a round in which every event matches many groups. */
 const ROUND_REFERENCES_MAX = 50_000;
-/** Writing this many bytes counts as one unit of work, and so does checking this many watchers. */
-const UNIT_BYTES = 1024;
+/** Checking this many watchers counts as one unit of work. */
 const WATCHERS_SEEN_PER_UNIT = 64;
 
 interface Match {
@@ -28,6 +28,8 @@ interface Round {
   readonly number: number;
   /** Once served, a participating watcher has every event below this revision. */
   readonly to: number;
+  /** When the round began. A later compaction ends it, because compacted previous values must not be sent. */
+  readonly compactRev: number;
   /** Sorted by nextRev. Those from index `at` on whose `round` still equals `number` are yet to be served. */
   readonly watchers: readonly Watcher[];
   at: number;
@@ -51,6 +53,7 @@ export interface CatchUpOptions {
  */
 export class CatchUp {
   readonly #history: WatchHistory;
+  readonly #missed: MissedHistory;
   readonly #encoder: WatchResponseEncoder;
   readonly #registry: WatcherRegistry;
   readonly #fanOut: FanOut;
@@ -65,12 +68,14 @@ export class CatchUp {
 
   constructor(
     history: WatchHistory,
+    missed: MissedHistory,
     encoder: WatchResponseEncoder,
     registry: WatcherRegistry,
     fanOut: FanOut,
     { responseBytesMax, fragmentBytes, revisionEventsMax }: CatchUpOptions,
   ) {
     this.#history = history;
+    this.#missed = missed;
     this.#encoder = encoder;
     this.#registry = registry;
     this.#fanOut = fanOut;
@@ -86,6 +91,7 @@ export class CatchUp {
     const { unsynced } = this.#registry;
     let units = unitsMax;
     this.isWaiting = false;
+    if (this.#round !== undefined && this.#round.compactRev !== this.#history.compactRev) this.abandon();
     while (units > 0 && unsynced.size > 0 && !this.isWaiting) {
       if (this.#large !== undefined) {
         units -= this.#large.step(currentRev);
@@ -142,8 +148,8 @@ export class CatchUp {
       watchers.push(watcher);
     }
     watchers.sort(byPosition);
-    this.#round = { number: this.#rounds, to, watchers, at: 0, groups };
-    return 1 + chunk.events.length + Math.floor(unsynced.size / WATCHERS_SEEN_PER_UNIT);
+    this.#round = { number: this.#rounds, to, compactRev: this.#history.compactRev, watchers, at: 0, groups };
+    return 1 + (chunk.units ?? chunk.events.length) + Math.floor(unsynced.size / WATCHERS_SEEN_PER_UNIT);
   }
 
   /**
@@ -154,7 +160,9 @@ export class CatchUp {
     for (const isFromBack of [this.#rounds % 2 === 1, this.#rounds % 2 === 0]) {
       const from = this.#start(rowsMax, isFromBack);
       assert(from <= currentRev, 'a watcher catches up with the future', { from, currentRev });
-      const chunk = this.#history.read(from, rowsMax, ROUND_BYTES_MAX, this.#largeDeps.eventsPerStep, wantsPrev);
+      const chunk =
+        this.#missed.read(from, this.#responseBytesMax) ??
+        this.#history.read(from, rowsMax, ROUND_BYTES_MAX, this.#largeDeps.eventsPerStep, wantsPrev);
       if (chunk !== undefined) return { from, chunk };
     }
     return undefined;
@@ -171,7 +179,7 @@ export class CatchUp {
     const to = Math.min(chunk.nextRev, currentRev + 1);
     let references = 0;
     let last = from;
-    const { encoded } = chunk;
+    const { fieldOf } = chunk;
     for (const [i, event] of chunk.events.entries()) {
       const { main } = event;
       assert(main >= last && main < chunk.nextRev, 'history out of order', { main, last, nextRev: chunk.nextRev });
@@ -183,7 +191,7 @@ export class CatchUp {
       if (groups.length === 0) continue;
       references += groups.length;
       const shared = new SharedEvent(event, this.#history);
-      if (encoded !== undefined) shared.setField(encoded.withPrev(i), encoded.field(i));
+      if (fieldOf !== undefined) shared.setFields(fieldOf(i, false), fieldOf(i, true));
       matches.push({ event: shared, groups });
     }
     return { matches, to };
@@ -208,6 +216,8 @@ export class CatchUp {
       }
       watcher.nextRev = round.to;
       if (round.to > currentRev) this.#registry.toSynced(watcher);
+      // Otherwise the next round would read and encode events that the stream cannot take.
+      else if (matched !== undefined && watcher.stream.full) this.#registry.toStalled(watcher, round.to);
     }
     if (round.at === round.watchers.length) this.abandon();
     return units;

@@ -56,12 +56,12 @@ export function encodeHistory(reader: ScanReader, query: HistoryQuery): EncodedH
 
 export function decodeHistory({ fields, facts, nextRev }: EncodedHistory): HistoryChunk {
   const events = Array.from({ length: facts.length / FACTS }, (_, i) => new EncodedEvent(fields, facts, FACTS * i));
-  const field = (event: number): Uint8Array => {
+  const fieldOf = (event: number, withPrev: boolean): Uint8Array | undefined => {
     const at = FACTS * event;
+    if (facts[at + FACT.withPrev] !== Number(withPrev)) return undefined;
     return fields.subarray(facts[at + FACT.field], facts[at + FACT.fieldEnd]);
   };
-  const withPrev = (event: number): boolean => facts[FACTS * event + FACT.withPrev] === 1;
-  return { events, nextRev, encoded: { withPrev, field } };
+  return { events, nextRev, fieldOf };
 }
 
 const FIRST_BYTES = 256 * 1024;

@@ -1,4 +1,5 @@
 import type { Matched, Part } from './matched.ts';
+import type { Encoded } from './segments.ts';
 import { encodeEvents, fragmentLength } from './watch-response-encoder.ts';
 import type { WatcherRegistry } from './watcher-registry.ts';
 import type { Watcher } from './watcher.ts';
@@ -55,7 +56,7 @@ export class FanOut {
     const response = encodeEvents(headerField, watcher.idField, false, eventFields, 0, count, eventBytes);
     if (slot === 0 || (slot > 0 && response.length <= SHARED_BYTES_MAX)) part.responses[slot] = response;
     watcher.stream.sendEvents(response, count);
-    return response.length;
+    return response instanceof Uint8Array ? response.length : Math.floor(response.length / SENT_BYTES_PER_WRITTEN);
   }
 
   /** Cuts one response between events so that each fragment is below the limit, or is a single event. */
@@ -65,9 +66,9 @@ export class FanOut {
     let bytesWritten = 0;
     while (from < eventFields.length) {
       let to = from + 1;
-      let eventBytes = (eventFields[from] as Uint8Array).length;
+      let eventBytes = (eventFields[from] as Encoded).length;
       for (; to < eventFields.length; to++) {
-        const more = eventBytes + (eventFields[to] as Uint8Array).length;
+        const more = eventBytes + (eventFields[to] as Encoded).length;
         if (fragmentLength(headerField, watcher.idField, more) >= this.#fragmentBytes) break;
         eventBytes = more;
       }

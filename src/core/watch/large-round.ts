@@ -3,12 +3,11 @@
  * read, matched and encoded in slices. Each watcher then gets one response, or fragments if it asked for them.
  */
 import type { MvccEvent } from '../mvcc/event.ts';
-import { DELETE, PUT } from '../mvcc/event.ts';
 import { EventsBody, type Fragment } from './events-body.ts';
 import type { WatchHistory } from './ports.ts';
 import type { WatchResponseEncoder } from './watch-response-encoder.ts';
 import type { WatcherRegistry } from './watcher-registry.ts';
-import { NO_DELETE, NO_PUT, PREV_KV } from './variant.ts';
+import { isFiltered, PREV_KV } from './variant.ts';
 import type { RangeGroup, Watcher } from './watcher.ts';
 
 /** An event that needs a prev_kv lookup costs as much as this many events without one. */
@@ -144,12 +143,9 @@ export class LargeRound {
         ];
     for (const [at, { segments, events }] of responses.entries()) {
       const first = encoder.beforeEvents(this.#revision, watcher.idField, at < responses.length - 1);
-      watcher.stream.sendSegments([first, ...segments], events);
+      const length = segments.reduce((sum, segment) => sum + segment.length, first.length);
+      watcher.stream.sendEvents({ segments: [first, ...segments], length }, events);
       onSent(events);
     }
   }
-}
-
-function isFiltered({ type }: MvccEvent, variant: number): boolean {
-  return (type === PUT && (variant & NO_PUT) !== 0) || (type === DELETE && (variant & NO_DELETE) !== 0);
 }

@@ -1,16 +1,16 @@
-import { DELETE, PUT } from '../mvcc/event.ts';
+import type { Encoded } from './segments.ts';
 import type { WatchResponseEncoder } from './watch-response-encoder.ts';
 import type { SharedEvent } from './shared-event.ts';
-import { NO_DELETE, NO_PUT, PREV_KV } from './variant.ts';
+import { isFiltered, PREV_KV } from './variant.ts';
 
 /** One response without its watch id: complete revisions, in order. */
 export interface Part {
   readonly firstRev: number;
   readonly headerField: Uint8Array;
-  readonly eventFields: readonly Uint8Array[];
+  readonly eventFields: readonly Encoded[];
   readonly eventBytes: number;
   /** Complete responses by Watcher.sharedSlot, made when first wanted. */
-  readonly responses: (Uint8Array | undefined)[];
+  readonly responses: (Encoded | undefined)[];
 }
 
 /**
@@ -67,7 +67,7 @@ export class Matched {
 
   #make(first: number, variant: number): Part[] {
     const parts: Part[] = [];
-    let fields: Uint8Array[] = [];
+    let fields: Encoded[] = [];
     let bytes = 0;
     let firstRev = 0;
     let lastRev = 0;
@@ -79,8 +79,8 @@ export class Matched {
     };
     for (let i = first; i < this.events.length; i++) {
       const shared = this.events[i] as SharedEvent;
-      const { type, main } = shared.event;
-      if ((type === PUT && (variant & NO_PUT) !== 0) || (type === DELETE && (variant & NO_DELETE) !== 0)) continue;
+      if (isFiltered(shared.event, variant)) continue;
+      const { main } = shared.event;
       if (bytes >= this.#responseBytesMax && main !== lastRev) finish(lastRev);
       if (fields.length === 0) firstRev = main;
       const field = shared.field((variant & PREV_KV) !== 0);

@@ -1,19 +1,20 @@
 /** What the watch hub needs from the store below it and from the transport above it. */
 import type { MvccEvent } from '../mvcc/event.ts';
 import type { RevisionPart } from '../mvcc/history.ts';
+import type { Encoded } from './segments.ts';
+
+/** Encoding this many bytes is one unit of work, like reading one event or sending one response. */
+export const UNIT_BYTES = 1024;
 
 export interface HistoryChunk {
-  /** All events from `fromRev` up to but without `nextRev`, in order of (main, sub). */
+  /** All events from `fromRev` up to but without `nextRev`, in order of (main, sub). Those that no watcher needs may be missing. */
   readonly events: readonly MvccEvent[];
   /** The first revision not covered. If it equals `fromRev`, that revision has too many events: see readPart. */
   readonly nextRev: number;
-  readonly encoded?: EncodedFields | undefined;
-}
-
-/** A chunk's events as a worker encoded them: by index, the WatchResponse field and whether it includes prev_kv. */
-export interface EncodedFields {
-  readonly withPrev: (event: number) => boolean;
-  readonly field: (event: number) => Uint8Array;
+  /** The WatchResponse field of the event at this index, if it is already encoded. */
+  readonly fieldOf?: ((event: number, withPrev: boolean) => Encoded | undefined) | undefined;
+  /** The work units that reading took. Default: one per event. */
+  readonly units?: number | undefined;
 }
 
 /** The store as the hub reads it. */
@@ -40,6 +41,8 @@ export interface WatchHistory {
    * where to continue.
    */
   readPart(revision: number, fromSub: number, eventsMax: number): RevisionPart;
+  /** The encoded mvccpb.KeyValue of a put above the compact revision. */
+  kvAt(main: number, sub: number): Uint8Array | undefined;
   /**
    * The encoded mvccpb.KeyValue that the event replaced; undefined if there was none. Also undefined if the revision
    * before the event is compacted, even if its row still exists: the result must not depend on the compaction's

@@ -1,7 +1,8 @@
-import { FIELD_PREFIX_BYTES_MAX } from '../base/wire.ts';
+import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from '../base/wire.ts';
 import type { SegmentWriter } from '../base/segment-writer.ts';
 import { DELETE, type MvccEvent } from '../mvcc/event.ts';
 import type { WatchHistory } from './ports.ts';
+import { type Encoded, joinSegments, SEGMENTED_BYTES_MIN } from './segments.ts';
 
 /** WatchResponse.events. */
 export const EVENTS_TAG = (11 << 3) | 2;
@@ -14,26 +15,26 @@ export const PREV_KV_TAG = (3 << 3) | 2;
 export class SharedEvent {
   readonly event: MvccEvent;
   readonly #history: WatchHistory;
-  #plain: Uint8Array | undefined;
-  #withPrev: Uint8Array | undefined;
+  #plain: Encoded | undefined;
+  #withPrev: Encoded | undefined;
 
   constructor(event: MvccEvent, history: WatchHistory) {
     this.event = event;
     this.#history = history;
   }
 
-  /** Caches the result of field(withPrev), which a worker has already encoded. */
-  setField(withPrev: boolean, field: Uint8Array): void {
-    if (withPrev) this.#withPrev = field;
-    else this.#plain = field;
+  /** Sets the results of field() that are already encoded. */
+  setFields(plain: Encoded | undefined, withPrev: Encoded | undefined): void {
+    this.#plain = plain;
+    this.#withPrev = withPrev;
   }
 
   /** The field `events` of a WatchResponse: tag, length and the encoded mvccpb.Event. */
-  field(withPrev: boolean): Uint8Array {
+  field(withPrev: boolean): Encoded {
     return withPrev ? this.#prevField() : (this.#plain ??= encodeEventField(this.event, undefined));
   }
 
-  #prevField(): Uint8Array {
+  #prevField(): Encoded {
     if (this.#withPrev === undefined) {
       const prev = this.#history.prevKv(this.event);
       this.#withPrev = prev === undefined ? this.field(false) : encodeEventField(this.event, prev);
@@ -42,11 +43,27 @@ export class SharedEvent {
   }
 }
 
-function encodeEventField(event: MvccEvent, prev: Uint8Array | undefined): Uint8Array {
+/** The result retains no more memory than its length. */
+export function encodeEventField(event: MvccEvent, prev: Uint8Array | undefined): Encoded {
   const bodyLength = eventLength(event, prev);
+  if (bodyLength >= SEGMENTED_BYTES_MIN) return joinSegments(eventFieldParts(event, prev, bodyLength));
   const out = new Uint8Array(1 + varintLength(bodyLength) + bodyLength);
   out[0] = EVENTS_TAG;
   putEvent(out, putVarint(out, 1, bodyLength), event, prev);
+  return out;
+}
+
+function eventFieldParts({ type, kv }: MvccEvent, prev: Uint8Array | undefined, bodyLength: number): Uint8Array[] {
+  const parts = [fieldPrefix(EVENTS_TAG, bodyLength)];
+  if (type === DELETE) parts.push(DELETE_TYPE);
+  parts.push(fieldPrefix(KV_TAG, kv.length), kv);
+  if (prev !== undefined) parts.push(fieldPrefix(PREV_KV_TAG, prev.length), prev);
+  return parts;
+}
+
+function fieldPrefix(tag: number, length: number): Uint8Array {
+  const out = new Uint8Array(1 + varintLength(length));
+  putFieldPrefix(out, 0, tag, length);
   return out;
 }
 

@@ -18,7 +18,8 @@
  * A **synced** watcher has all events up to `currentRev` in its stream's sink, and gets new ones as they are applied. Any
  * other watcher reads history from its position, `nextRev`, until it has caught up. A watcher changes state only between
  * two applied revisions, so no event is lost or duplicated. A slow client uses no more memory than its sink's limit: its
- * watchers stall at the first unsent revision, and resume from history once the sink has drained.
+ * watchers stall at the first unsent revision, and resume from history once the sink has drained. The events
+ * that are applied meanwhile are indexed, which makes that history cheap to read (missed-history.ts).
  *
  * Behaviour: etcd, section Watch.
  */
@@ -28,7 +29,8 @@ import type { MvccEvent } from '../mvcc/event.ts';
 import { CatchUp } from './catch-up.ts';
 import { FanOut } from './fan-out.ts';
 import { Matched } from './matched.ts';
-import type { HeaderSource, WatchAuthorizer, WatchHistory, WatchSink } from './ports.ts';
+import { MissedHistory } from './missed-history.ts';
+import { type HeaderSource, UNIT_BYTES, type WatchAuthorizer, type WatchHistory, type WatchSink } from './ports.ts';
 import { WatchResponseEncoder } from './watch-response-encoder.ts';
 import { SharedEvent } from './shared-event.ts';
 import { WatcherRegistry } from './watcher-registry.ts';
@@ -51,6 +53,8 @@ export interface WatchHubOptions {
   readonly watchersMax: number;
   /** Memory limit for the keys and range ends of all watches. Further watches are refused in the same way. */
   readonly keyBytesMax: number;
+  /** Memory limit for the index of the events that were applied while a watcher was behind: about 128 bytes each. */
+  readonly missedIndexBytesMax: number;
 }
 
 export const DEFAULT_WATCH_HUB_OPTIONS: WatchHubOptions = {
@@ -62,6 +66,7 @@ export const DEFAULT_WATCH_HUB_OPTIONS: WatchHubOptions = {
   streamBacklogBytesMin: 64 << 10,
   watchersMax: 1_000_000,
   keyBytesMax: 128 << 20,
+  missedIndexBytesMax: 8 << 20,
 };
 
 export interface WatchHubStats {
@@ -73,6 +78,8 @@ export interface WatchHubStats {
   readonly pendingEvents: number;
   /** Bytes in all sinks, as last observed. */
   readonly backlogBytes: number;
+  /** Memory used for the index of the events that slow watchers have missed. */
+  readonly missedBytes: number;
   /** Total since the start. */
   readonly eventsSent: number;
 }
@@ -87,6 +94,7 @@ export class WatchHub {
   readonly #encoder: WatchResponseEncoder;
   readonly #registry = new WatcherRegistry();
   readonly #fanOut: FanOut;
+  readonly #missed: MissedHistory;
   readonly #catchUp: CatchUp;
   readonly #host: StreamHost;
   readonly #streams = new Set<WatchStream>();
@@ -94,6 +102,7 @@ export class WatchHub {
   #currentRev: number;
   #backlogBytes = 0;
   #pendingEvents = 0;
+  #missedValueBytes = 0;
   /** True during a delivery, when the sets that it iterates over must not change. */
   #busy = false;
   /**
@@ -113,13 +122,19 @@ export class WatchHub {
     this.#wake = wake;
     this.#encoder = new WatchResponseEncoder(headers);
     this.#fanOut = new FanOut(this.#registry, options.fragmentBytes);
-    this.#catchUp = new CatchUp(history, this.#encoder, this.#registry, this.#fanOut, options);
+    this.#missed = new MissedHistory(history, this.#registry, options.missedIndexBytesMax);
+    this.#catchUp = new CatchUp(history, this.#missed, this.#encoder, this.#registry, this.#fanOut, options);
     this.#currentRev = history.currentRev;
     this.#host = this.#makeHost();
   }
 
   get currentRev(): number {
     return this.#currentRev;
+  }
+
+  /** Grows with the writes, by the work units that a watcher which is behind will need for each. */
+  get writtenUnits(): number {
+    return this.#currentRev + Math.floor(this.#missedValueBytes / UNIT_BYTES);
   }
 
   get stats(): WatchHubStats {
@@ -129,6 +144,7 @@ export class WatchHub {
       slowWatchers: this.#registry.slow,
       pendingEvents: this.#pendingEvents,
       backlogBytes: this.#backlogBytes,
+      missedBytes: this.#missed.bytes,
       eventsSent: this.#fanOut.eventsSent,
     };
   }
@@ -147,8 +163,11 @@ export class WatchHub {
   notify(revision: number, events: readonly MvccEvent[]): void {
     assert(revision === this.#currentRev + 1, 'a revision was left out', { revision, currentRev: this.#currentRev });
     this.#currentRev = revision;
-    if (this.#registry.synced.watchers === 0) return;
-    this.#run(() => this.#deliver(events));
+    if (this.#registry.size === 0) return;
+    this.#run(() => {
+      this.#deliver(events);
+      if (this.#registry.slow > 0) this.#noteMissed(revision, events);
+    });
   }
 
   /**
@@ -206,6 +225,7 @@ export class WatchHub {
     assert(now >= before, 'the store went back', { before, now });
     this.#run(() => {
       this.#catchUp.abandon();
+      this.#missed.clear();
       this.#currentRev = now;
       for (const watcher of this.#registry.synced.all()) {
         const nextRev = Math.max(watcher.nextRev, before + 1);
@@ -237,6 +257,11 @@ export class WatchHub {
     touched.length = 0;
   }
 
+  #noteMissed(revision: number, events: readonly MvccEvent[]): void {
+    for (const { kv } of events) this.#missedValueBytes += kv.length;
+    if (events.length <= this.#options.revisionEventsMax) this.#missed.add(revision, events);
+  }
+
   #deliverTo(group: RangeGroup): void {
     const matched = group.matched as Matched;
     group.matched = undefined;
@@ -265,6 +290,7 @@ export class WatchHub {
     } finally {
       this.#busy = false;
     }
+    if (this.#registry.slow === 0) this.#missed.clear();
     // While a history read is pending, new unsynced watchers may be servable without it.
     const isNew = behindBefore === 0 || (this.#catchUp.isWaiting && this.#registry.unsynced.size > behindBefore);
     if (mayWake && isNew && this.behind) this.#wake();

@@ -1,7 +1,9 @@
+import { concatBytes } from '../base/bytes.ts';
 import { sharedWriter } from '../base/wire.ts';
 import { encodeWatchResponse, writeResponseHeader } from '../gen/rpc.ts';
 import type { ResponseHeader } from '../gen/rpc.ts';
 import type { HeaderSource } from './ports.ts';
+import { type Encoded, joinSegments, SEGMENTED_BYTES_MIN } from './segments.ts';
 
 /** The watch_id of responses that belong to no watcher: a failed create, or the reply to a progress request. */
 export const NO_WATCH_ID = -1n;
@@ -46,7 +48,7 @@ export class WatchResponseEncoder {
 
   /** What comes before the events of a response. */
   beforeEvents(revision: number, idField: Uint8Array, isFragment: boolean): Uint8Array {
-    return encodeEvents(this.headerField(revision), idField, isFragment, [], 0, 0, 0);
+    return concatBytes(this.headerField(revision), idField, isFragment ? FRAGMENT_FIELD : NOTHING);
   }
 
   /** The field `header`: tag, length and message. */
@@ -87,18 +89,27 @@ export function encodeEvents(
   headerField: Uint8Array,
   idField: Uint8Array,
   fragment: boolean,
-  eventFields: readonly Uint8Array[],
+  eventFields: readonly Encoded[],
   from: number,
   to: number,
   eventBytes: number,
-): Uint8Array {
+): Encoded {
   const fragmentField = fragment ? FRAGMENT_FIELD : NOTHING;
+  if (eventBytes >= SEGMENTED_BYTES_MIN) {
+    const parts = [headerField, idField, fragmentField];
+    for (const field of eventFields.slice(from, to)) {
+      if (field instanceof Uint8Array) parts.push(field);
+      else parts.push(...field.segments);
+    }
+    return joinSegments(parts);
+  }
   const out = new Uint8Array(headerField.length + idField.length + fragmentField.length + eventBytes);
   out.set(headerField, 0);
   let at = headerField.length;
   for (let i = 0; i < idField.length; i++) out[at++] = idField[i] as number;
   for (let i = 0; i < fragmentField.length; i++) out[at++] = fragmentField[i] as number;
   for (let i = from; i < to; i++) {
+    // Only a longer field has segments.
     const field = eventFields[i] as Uint8Array;
     out.set(field, at);
     at += field.length;

@@ -2,6 +2,7 @@ import { BACKLOG_BYTES_MIN, type BackloggedStreams, type SendingStream } from '.
 import { compareBytes, copyBytes, EMPTY } from '../base/bytes.ts';
 import type { WatchCreateRequest, WatchRequest } from '../gen/rpc.ts';
 import type { WatchAuthorizer, WatchHistory, WatchSink } from './ports.ts';
+import type { Encoded } from './segments.ts';
 import { NO_WATCH_ID, type WatchResponseEncoder } from './watch-response-encoder.ts';
 import type { WatcherRegistry } from './watcher-registry.ts';
 import { NO_DELETE, NO_PUT, PREV_KV } from './variant.ts';
@@ -109,21 +110,11 @@ export class WatchStream implements WatcherStream, SendingStream {
   }
 
   /** For the hub: sends an encoded response with `events` events. */
-  sendEvents(response: Uint8Array, events: number): void {
+  sendEvents(response: Encoded, events: number): void {
     if (this.#closed) return;
     this.#pendingEvents += events;
     this.#host.backlogChanged(0, events);
     this.#send(response);
-  }
-
-  /** For the hub: as sendEvents, for a response that consists of segments. */
-  sendSegments(segments: readonly Uint8Array[], events: number): void {
-    if (this.#closed) return;
-    this.#pendingEvents += events;
-    this.#host.backlogChanged(0, events);
-    for (const { length } of segments) this.#sentBytes += length;
-    this.#sink.sendSegments(segments);
-    this.#sent();
   }
 
   /** For the hub: the watcher's next revision is compacted. Its id stays in use until the client cancels it too. */
@@ -215,14 +206,11 @@ export class WatchStream implements WatcherStream, SendingStream {
     this.#send(encoder.progress(NO_WATCH_ID, currentRev));
   }
 
-  #send(response: Uint8Array): void {
+  #send(response: Encoded): void {
     if (this.#closed) return;
     this.#sentBytes += response.length;
-    this.#sink.send(response);
-    this.#sent();
-  }
-
-  #sent(): void {
+    if (response instanceof Uint8Array) this.#sink.send(response);
+    else this.#sink.sendSegments(response.segments);
     this.#account();
     if (this.#backlogBytes > BACKLOG_BYTES_MIN) this.#host.backlogged.add(this);
     if (this.#backlogBytes > this.#host.streamBacklogBytesMax()) this.#full = true;

@@ -1,5 +1,6 @@
 import { compareBytes } from '../base/bytes.ts';
 import type { Matched } from './matched.ts';
+import type { Encoded } from './segments.ts';
 
 /**
  * synced: has every event up to the current revision that it asked for; gets new ones as they are applied.
@@ -27,8 +28,7 @@ export interface WatcherOptions {
 export interface WatcherStream {
   readonly full: boolean;
   readonly stalled: Set<Watcher>;
-  sendEvents(response: Uint8Array, events: number): void;
-  sendSegments(segments: readonly Uint8Array[], events: number): void;
+  sendEvents(response: Encoded, events: number): void;
   cancelCompacted(watcher: Watcher): void;
 }
 

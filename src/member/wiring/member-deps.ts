@@ -42,6 +42,8 @@ export interface MemberDeps extends RepairOptions, DataSources {
   readonly onDamage?: (() => void) | undefined;
   /** For tests: overrides the key count above which a write is applied in slices, and the slice size. */
   readonly largeWrites?: (FixedSlices & { readonly keysMax: number }) | undefined;
+  /** For tests with little data: overrides WatchHubOptions.missedIndexBytesMax. */
+  readonly missedIndexBytesMax?: number | undefined;
   /** For tests with little data: overrides CoreLimits.rangeChunkBytes. */
   readonly rangeChunkBytes?: number | undefined;
   /** Creates the backup writer. undefined: no backup. */

@@ -31,6 +31,8 @@ import type { StatVolume } from '#core/ports/volume.ts';
 
 /** Twice the transport's drain threshold, so that a stream that was full always gets a drain notification. */
 const STREAM_BACKLOG_BYTES_MIN = 256 * 1024;
+/** The index of missed watch events takes at most this share of the available memory. */
+const MISSED_INDEX_MEMORY_SHARE = 1 / 128;
 /** How often a request checks whether its token's log entry is applied. */
 const TOKEN_POLL_MS = 10;
 
@@ -155,7 +157,7 @@ function simpleTokens(
 }
 
 function makeHub(
-  { config, clock, largeWrites }: MemberDeps,
+  { config, clock, platform, largeWrites, missedIndexBytesMax }: MemberDeps,
   server: Server,
   { node, applyLoop }: Consensus,
   driver: WatchDriver,
@@ -172,8 +174,10 @@ function makeHub(
       return node.leader;
     },
   };
+  const spareBytes = (platform.memoryBytes ?? Infinity) * MISSED_INDEX_MEMORY_SHARE;
   const options = {
     ...DEFAULT_WATCH_HUB_OPTIONS,
+    missedIndexBytesMax: missedIndexBytesMax ?? Math.min(DEFAULT_WATCH_HUB_OPTIONS.missedIndexBytesMax, spareBytes),
     ...(largeWrites === undefined ? {} : { revisionEventsMax: largeWrites.units }),
     fragmentBytes: config.maxRequestBytes + 512 * 1024,
     streamBacklogBytesMin: STREAM_BACKLOG_BYTES_MIN,

@@ -67,9 +67,9 @@ export class WatchDriver {
   }
 
   #yieldToWrites(): void {
-    const revision = this.#hub?.currentRev ?? 0;
+    const before = this.#hub?.writtenUnits ?? 0;
     this.#clock.after(YIELD_MS, () => {
-      const written = (this.#hub?.currentRev ?? 0) - revision;
+      const written = (this.#hub?.writtenUnits ?? 0) - before;
       this.#sawWritesInPause = written > 0;
       this.#slice(grownSlice(SLICE_GROWTH.watchCatchUp, written));
     });

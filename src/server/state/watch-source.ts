@@ -44,6 +44,10 @@ export class WatchSource implements WatchHistory {
     return this.#store.historyPart(revision, fromSub, rowsMax);
   }
 
+  kvAt(main: number, sub: number): Uint8Array | undefined {
+    return this.#store.kvAt(main, sub);
+  }
+
   prevKv(event: MvccEvent): Uint8Array | undefined {
     return this.#store.prevKv(event);
   }

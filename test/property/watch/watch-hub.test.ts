@@ -23,6 +23,15 @@ const OPTIONS: Partial<WatchHubOptions> = {
   watchersMax: 12,
 };
 
+/** The index of missed events is off, holds a few events, or holds all. Some runs read revisions in slices. */
+function optionsOf(seed: number) {
+  return {
+    ...OPTIONS,
+    missedIndexBytesMax: [0, 600, 2000, 6000, 100_000][seed % 5]!,
+    revisionEventsMax: seed % 7 < 2 ? 3 : 256,
+  };
+}
+
 const KEYS = ['a', 'b', 'ba', 'bb', 'c', '\xff'.slice(0, 1), 'b\0', 'd'];
 const RANGES: readonly (readonly [string, string])[] = [
   ['a', ''],
@@ -73,16 +82,29 @@ const show = (value: unknown): string =>
 
 class Run {
   readonly random: SeededRandom;
-  readonly world = new World(OPTIONS);
+  readonly options: ReturnType<typeof optionsOf>;
+  readonly world: World;
+  /** Large values make responses of segments. */
+  readonly hasLargeValues: boolean;
   streams: ModelStream[] = [];
   events = 0;
   stalls = 0;
   compacted = 0;
   fragments = 0;
   progress = 0;
+  missed = 0;
 
   constructor(seed: number) {
     this.random = new SeededRandom(seed);
+    this.options = optionsOf(seed);
+    this.world = new World(this.options);
+    this.hasLargeValues = seed % 23 === 0;
+    const { history } = this.world;
+    const kvAt = history.kvAt.bind(history);
+    history.kvAt = (main, sub) => {
+      this.missed++;
+      return kvAt(main, sub);
+    };
   }
 
   get currentRev(): number {
@@ -111,6 +133,11 @@ class Run {
     else if (kind < 97) this.tick();
     else if (kind < 98) this.close(stream);
     else this.restore();
+    const { missedBytes, slowWatchers } = this.world.hub.stats;
+    check(
+      missedBytes <= (slowWatchers === 0 ? 0 : this.options.missedIndexBytesMax),
+      `missed events use ${missedBytes} bytes`,
+    );
     for (const one of this.streams) {
       if (one.stream.full) {
         this.stalls++;
@@ -124,19 +151,26 @@ class Run {
   randomWrites(): Write[] {
     const writes = new Map<string, string | undefined>();
     for (let count = 1 + (this.below(4) === 0 ? this.below(5) : 0); count > 0; count--) {
-      writes.set(this.pick(KEYS), this.below(4) === 0 ? undefined : 'v'.repeat(this.below(40)));
+      const length = this.below(this.hasLargeValues && this.below(4) === 0 ? 20_000 : 40);
+      writes.set(this.pick(KEYS), this.below(4) === 0 ? undefined : 'v'.repeat(length));
     }
     return [...writes];
   }
 
   write(): void {
-    this.world.write(...this.randomWrites());
+    if (this.below(20) > 0) return this.world.write(...this.randomWrites());
+    this.allMayLag();
+    this.world.writeLarge(...this.randomWrites());
+  }
+
+  allMayLag(): void {
+    for (const { watchers } of this.streams) for (const watcher of watchers.values()) watcher.mayLag = true;
   }
 
   restore(): void {
     for (let count = this.below(4); count > 0; count--) this.world.history.apply(this.randomWrites());
     if (this.below(3) === 0) this.compact();
-    for (const { watchers } of this.streams) for (const watcher of watchers.values()) watcher.mayLag = true;
+    this.allMayLag();
     this.world.hub.restored();
   }
 
@@ -360,6 +394,9 @@ class Run {
     else {
       const old = this.world.history.events.find(({ main, sub }) => main === event.prevMain && sub === event.prevSub)!;
       check(equalBytes(prev, old.kv), 'prev_kv is wrong');
+      // A revision that is read in slices keeps the previous values that were read before the compaction.
+      const isSliced = this.options.revisionEventsMax < 256;
+      check(isSliced || event.main > this.world.history.compactRev, 'a compacted prev_kv');
     }
   }
 
@@ -404,7 +441,7 @@ function describeResponse(response: WatchResponse): string {
 
 describe('WatchHub', () => {
   it(`upholds all watch guarantees in ${SEEDS} random runs`, { timeout: 120_000 }, () => {
-    const seen = { events: 0, stalls: 0, compacted: 0, fragments: 0, progress: 0 };
+    const seen = { events: 0, stalls: 0, compacted: 0, fragments: 0, progress: 0, missed: 0 };
     for (let seed = 0; seed < SEEDS; seed++) {
       const run = new Run(seed);
       for (let step = 0; step <= STEPS; step++) {
@@ -415,7 +452,8 @@ describe('WatchHub', () => {
           throw new Error(`seed ${seed}, step ${step}`, { cause: error });
         }
       }
-      for (const name of ['events', 'stalls', 'compacted', 'fragments', 'progress'] as const) seen[name] += run[name];
+      for (const name of ['events', 'stalls', 'compacted', 'fragments', 'progress', 'missed'] as const)
+        seen[name] += run[name];
     }
     /** The runs must have exercised the situations that they are meant to test. */
     expect(seen.events).toBeGreaterThan(SEEDS * 30);

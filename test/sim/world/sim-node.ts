@@ -342,8 +342,8 @@ export class SimNode {
     return this.#knobs.strayLeases !== undefined;
   }
 
-  get largeWrites(): Knobs['largeWrites'] {
-    return this.#knobs.largeWrites;
+  get smallLimits(): Pick<MemberDeps, 'largeWrites' | 'missedIndexBytesMax'> {
+    return { largeWrites: this.#knobs.largeWrites, missedIndexBytesMax: this.#knobs.missedEventBytes ?? 0 };
   }
 
   /** The next process loses power at this disk operation. */
@@ -604,7 +604,7 @@ export class SimProcess {
       logger: this.#logger(),
       metrics: METRICS,
       onFatal: (what, error) => this.#fatal(what, error),
-      largeWrites: this.node.largeWrites,
+      ...this.node.smallLimits,
       rangeChunkBytes: RANGE_CHUNK_BYTES,
       backup: this.#host.backup?.writerFor(this),
       onEntry: (entry) => {

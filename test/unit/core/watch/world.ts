@@ -111,6 +111,13 @@ export class MemoryHistory implements WatchHistory {
     return { events: rest.slice(0, eventsMax), nextSub: rest[eventsMax]?.sub };
   }
 
+  kvAt(main: number, sub: number): Uint8Array | undefined {
+    if (main <= this.compactRev) throw new Error(`kvAt at ${main}, ${sub} may be compacted`);
+    this.kvReads++;
+    const versions = this.#versions.get(this.#keyAt.get(`${main}.${sub}`) ?? '');
+    return versions?.findLast((version) => version.main === main && version.sub === sub)?.kv;
+  }
+
   prevKv({ main: before, prevMain: main, prevSub: sub }: MvccEvent): Uint8Array | undefined {
     if (main === PREV_NONE || before - 1 < this.compactRev) return undefined;
     this.kvReads++;

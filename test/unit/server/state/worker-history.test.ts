@@ -1,4 +1,4 @@
-/** The watch hub sends the same events whether worker threads or the main thread read the history. */
+/** The watch hub sends the same events from worker threads and its index of missed events as from the store alone. */
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { fromBinaryString } from '#core/base/bytes.ts';
@@ -16,7 +16,7 @@ import { createRequest, eventsOf, RecordingSink } from '../../core/watch/world.t
 const SEEDS = 80;
 const STEPS = 120;
 const HEADERS = { clusterId: 1n, memberId: 2n, raftTerm: 3, leaderId: 2n };
-const OPTIONS = { ...DEFAULT_WATCH_HUB_OPTIONS, revisionEventsMax: 4 };
+const OPTIONS = { ...DEFAULT_WATCH_HUB_OPTIONS, revisionEventsMax: 4, missedIndexBytesMax: 16_384 };
 /** No watcher starts below this revision, so compactions below it remove no event or previous value that one needs. */
 const FIRST_START = 12;
 const COMPACTIONS_MAX = FIRST_START - 1;
@@ -71,7 +71,12 @@ test.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
     const threads = new Threads(random);
     const { rig, clock } = threads;
     const { store } = rig;
-    const plain = new WatchHub(new WatchSource(store, undefined), HEADERS, OPTIONS, () => {});
+    const plain = new WatchHub(
+      new WatchSource(store, undefined),
+      HEADERS,
+      { ...OPTIONS, missedIndexBytesMax: 0 },
+      () => {},
+    );
     const hubs = [threads.hub, plain];
     const sinks = hubs.map(() => new RecordingSink());
     const streams = hubs.map((hub, i) => hub.openStream(sinks[i]!));
