@@ -28,8 +28,8 @@ interface Round {
   readonly number: number;
   /** Once served, a participating watcher has every event below this revision. */
   readonly to: number;
-  /** When the round began. A later compaction ends it, because compacted previous values must not be sent. */
-  readonly compactRev: number;
+  /** A compaction above this revision ends the round, because compacted previous values must not be sent. */
+  readonly compactRevMax: number;
   /** Sorted by nextRev. Those from index `at` on whose `round` still equals `number` are yet to be served. */
   readonly watchers: readonly Watcher[];
   at: number;
@@ -91,7 +91,7 @@ export class CatchUp {
     const { unsynced } = this.#registry;
     let units = unitsMax;
     this.isWaiting = false;
-    if (this.#round !== undefined && this.#round.compactRev !== this.#history.compactRev) this.abandon();
+    if (this.#round !== undefined && this.#history.compactRev > this.#round.compactRevMax) this.abandon();
     while (units > 0 && unsynced.size > 0 && !this.isWaiting) {
       if (this.#large !== undefined) {
         units -= this.#large.step(currentRev);
@@ -148,7 +148,8 @@ export class CatchUp {
       watchers.push(watcher);
     }
     watchers.sort(byPosition);
-    this.#round = { number: this.#rounds, to, compactRev: this.#history.compactRev, watchers, at: 0, groups };
+    const compactRevMax = Math.max(this.#history.compactRev, from - 1);
+    this.#round = { number: this.#rounds, to, compactRevMax, watchers, at: 0, groups };
     return 1 + (chunk.units ?? chunk.events.length) + Math.floor(unsynced.size / WATCHERS_SEEN_PER_UNIT);
   }
 

@@ -3,11 +3,11 @@ import { EMPTY, fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import { scanCompaction } from '#core/mvcc/compaction-scan.ts';
 import { encodeRevision } from '#core/mvcc/revision.ts';
-import type { MvccStore } from '#core/mvcc/store.ts';
+import { MvccStore } from '#core/mvcc/store.ts';
 import { VersionLinks } from '#core/mvcc/version-links.ts';
 import type { WriteTxn } from '#core/mvcc/write-txn.ts';
 import { runToEnd } from '#core/ports/job.ts';
-import { StoreRig } from '../../../model/mvcc-rig.ts';
+import { runJob, StoreRig } from '../../../model/mvcc-rig.ts';
 
 function change(txn: WriteTxn, random: SeededRandom): void {
   for (let left = random.below(4) === 0 ? 1 + random.below(4) : 1; left > 0; left--) {
@@ -65,6 +65,27 @@ test.each([1, 2, 3, 4])('a compaction deletes the same versions with links as by
     expect(deleted).toEqual(isDone ? expected : expected.slice(0, deleted.length));
   }
   expect(lookups.mock.results.filter(({ value }) => value !== undefined).length).toBeGreaterThan(200);
+});
+
+test('a key that a snapshot has deleted stays deleted after a compaction', () => {
+  const rig = StoreRig.inMemory();
+  const key = fromBinaryString('k');
+  const apply = (store: MvccStore, operation: (txn: WriteTxn) => unknown): void => {
+    const txn = store.begin();
+    operation(txn);
+    txn.end();
+    rig.flush();
+  };
+  const { store } = rig;
+  apply(store, (txn) => txn.put(key, EMPTY, 0n));
+  // Changes the tables as a snapshot does, without telling the first store.
+  const leader = new MvccStore(rig.buffer);
+  apply(leader, (txn) => txn.deleteRange(key, EMPTY));
+  apply(leader, (txn) => txn.put(fromBinaryString('other'), EMPTY, 0n));
+  store.reload();
+  store.compact(4);
+  runJob(store.compactionJob(false)!, new SeededRandom(1), () => {});
+  expect(store.versionAt(key, 4)).toBeUndefined();
 });
 
 test('remembers about a million revisions, and forgets the oldest first', () => {

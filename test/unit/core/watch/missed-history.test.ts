@@ -71,6 +71,31 @@ describe('missed events', () => {
     expect(hasPrev(second)).toEqual([false, true]);
   });
 
+  it('are delivered although older revisions are compacted between all slices', () => {
+    const { world, stream } = stalled();
+    for (let i = 0; i < 20; i++) world.put('other');
+    for (let i = 0; i < 3; i++) world.put('k');
+    stream.drain();
+    for (let revision = 2; revision <= 20; revision++) {
+      world.history.compact(revision);
+      world.hub.catchUp(1);
+    }
+    expect(eventsOf(stream, 0n)).toHaveLength(3);
+  });
+
+  it('lose their prev_kv to a compaction that comes between reading and sending', () => {
+    const { world } = stalled();
+    world.put('other');
+    world.put('k', 'a');
+    world.put('k', 'b');
+    const late = world.open();
+    late.create({ k: 'k', prevKv: true, startRevision: 4 });
+    world.hub.catchUp(1);
+    world.history.compact(4);
+    world.settle();
+    expect(eventsOf(late, 0n)).toEqual(['0 k=b@4 was ']);
+  });
+
   it('are encoded about 1 MiB at a time, although small deletes have large previous values', () => {
     const world = new World();
     const keys = Array.from({ length: 30 }, (_, at) => `k${at}`);
