@@ -1,4 +1,4 @@
-/** Collects the licences of the bundled packages, and of LMDB, whose binary packages include none. */
+/** Collects the licences of the bundled packages, and of the add-ons whose binary packages include none. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -24,7 +24,7 @@ export function licencesOf(root: string, inputs: Iterable<string>): string {
     const { title, text } = licenceOf(join(root, dir));
     packagesOf.set(text, [...(packagesOf.get(text) ?? []), title]);
   }
-  const own = readFileSync(join(import.meta.dirname, 'lmdb-licences.txt'), 'utf8').trim();
+  const own = readFileSync(join(import.meta.dirname, 'addon-licences.txt'), 'utf8').trim();
   const bundled = [...packagesOf].map(([text, titles]) => `${titles.join('\n')}\n\n${text}`.trim());
   return `${[own, ...bundled].join(SEPARATOR)}\n`;
 }
