@@ -1,4 +1,4 @@
-/** Planted bugs in the mechanisms that shield clients from one faulty member and from storage work. */
+/** Planted bugs in the mechanisms that shield clients from one faulty member. */
 import type { SourceMutation } from './source-mutations.ts';
 
 export const AVAILABILITY_MUTATIONS: readonly SourceMutation[] = [
@@ -37,12 +37,6 @@ export const AVAILABILITY_MUTATIONS: readonly SourceMutation[] = [
     'src/server/state/flusher.ts',
     'if (log.isDurable(flush.appliedIndex)) return',
     'return',
-  ),
-  mutation(
-    'the storage thread scans a commit that lacks the compacted revisions',
-    'src/core/mvcc/compaction.ts',
-    'buffer.flushes + (buffer.flushing ? 2 : 1)',
-    '0',
   ),
 ];
 

@@ -1,9 +1,8 @@
 /** The main thread's end of the storage thread (ADR 9). The thread starts when it is first needed. */
 import { availableParallelism } from 'node:os';
-import { setImmediate as nextIteration } from 'node:timers/promises';
-import { must } from '#core/base/assert.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { StoredBackend } from '#core/mvcc/backend.ts';
+import type { PackedLayer } from '#core/mvcc/packed-layer.ts';
 import { memoryLimitBytes } from '../platform/memory-limit.ts';
 import { PageCacheMonitor } from '../platform/page-cache.ts';
 import { WorkerClient } from '../platform/worker-client.ts';
@@ -12,36 +11,31 @@ import type { Logger } from '#core/ports/logger.ts';
 import { LimitedLogger } from '#server/limited-logger.ts';
 import type { StorageWorker } from '#server/state/storage-worker.ts';
 import { Database } from '../storage/database/database.ts';
-import { OffloadedStorage, type TaskThread } from '../storage/database/offloaded-storage.ts';
-import type { StorageResult, StorageTask } from '../storage/database/storage-tasks.ts';
+import { packKeys } from '../storage/database/prefetch-keys.ts';
 import { LmdbBackend } from '../storage/lmdb/backend.ts';
 import type { PinnedFile } from '../storage/lmdb/shared-pages.ts';
 
-/** With its copy of the index journal, the thread uses up to about 70 MB. */
+/** A smaller member needs its memory for the page cache. */
 const MEMORY_BYTES_MIN = 512 * 1024 ** 2;
 /** As for reader threads. */
 const HEADROOM_BYTES = 256 * 1024 ** 2;
 const RESTART_MS = 60_000;
 
 export interface StorageApi {
-  readonly request: { readonly task: StorageTask; readonly pinned: PinnedFile };
-  readonly result: StorageResult;
+  readonly request: { readonly keys: PackedLayer; readonly pinned: PinnedFile };
+  readonly result: undefined;
 }
 
 /** Returns undefined if the machine is too small for the thread. */
 export function openStorageThread(backend: StoredBackend, logger: Logger): StorageWorker | undefined {
   if (availableParallelism() < 2 || memoryLimitBytes() < MEMORY_BYTES_MIN) return undefined;
   if (!(backend instanceof Database && backend.file instanceof LmdbBackend)) return undefined;
-  const storage = new OffloadedStorage(new StorageThread(backend.file, logger), new LimitedLogger(logger));
-  backend.rewriter = storage;
-  return storage;
+  return new StorageThread(backend.file, logger);
 }
 
-export class StorageThread implements TaskThread {
-  readonly scanRows = 1024;
-  readonly nextIteration = nextIteration;
+export class StorageThread implements StorageWorker {
   readonly #file: LmdbBackend;
-  readonly #logger: Logger;
+  readonly #logger: LimitedLogger;
   readonly #cache = new PageCacheMonitor(() => this.#file.sizeInUseBytes());
   /** Each holds a view of the file. */
   readonly #running = new Set<Promise<unknown>>();
@@ -51,34 +45,39 @@ export class StorageThread implements TaskThread {
 
   constructor(file: LmdbBackend, logger: Logger) {
     this.#file = file;
-    this.#logger = logger;
+    this.#logger = new LimitedLogger(logger);
   }
 
   get isCold(): boolean {
     return this.#cache.isCold;
   }
 
-  /** With cached pages, no task gains 10%, and the thread costs CPU time and memory. */
-  isReady(): boolean {
-    if (!this.isCold) return false;
+  prefetch(keys: readonly Uint8Array[]): Promise<unknown> | undefined {
+    if (this.#isStopped) return undefined;
     if (this.#worker === undefined && performance.now() - this.#startedMs >= RESTART_MS) this.#start();
-    return this.#worker?.isReady === true;
-  }
-
-  async run(task: StorageTask): Promise<StorageResult> {
-    const worker = must(this.#worker, 'storage thread');
-    const segments = task.kind === 'rewrite' ? [...task.tables.values()].flat() : [];
-    const transfer = segments.map(({ buffer }) => buffer as ArrayBuffer);
-    const { pinned, close } = this.#file.pinFile();
-    const result = worker.call({ task, pinned }, { transfer }).result.finally(close);
-    this.#running.add(result);
-    return result.finally(() => this.#running.delete(result));
+    if (this.#worker?.isReady !== true) return undefined;
+    // Only the main thread decides that data is damaged, from what it has read itself.
+    const reading = this.#read(this.#worker, keys).catch((error: unknown) => {
+      if (!this.#isStopped)
+        this.#logger.warn('the storage thread failed; continuing on the main thread', { error: messageOf(error) });
+    });
+    this.#running.add(reading);
+    return reading.finally(() => this.#running.delete(reading));
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#worker?.terminate();
     await Promise.allSettled(this.#running);
+  }
+
+  async #read(worker: WorkerClient<StorageApi>, keys: readonly Uint8Array[]): Promise<void> {
+    const { pinned, close } = this.#file.pinFile();
+    try {
+      await worker.call({ keys: packKeys(keys), pinned }).result;
+    } finally {
+      close();
+    }
   }
 
   #start(): void {

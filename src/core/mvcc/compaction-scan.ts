@@ -6,18 +6,14 @@
  * that neighbouring rows go in the same commit and their block is rewritten once. An older version is reported with the
  * first scanned row of its key.
  *
- * Invariants:
- * - A key's versions are reported oldest first, so deleting any prefix of the report never uncovers an old version.
- * - The report does not depend on how long a prefix of it the reader has seen deleted. A worker may therefore scan a
- *   commit that lags behind the write buffer.
+ * A key's versions are reported oldest first, so deleting any prefix of the report never uncovers an old version.
  */
 import { assert } from '../base/assert.ts';
-import { EMPTY, getUint32LE, putUint32LE } from '../base/bytes.ts';
+import { EMPTY } from '../base/bytes.ts';
 import type { Cursor, ValueVisitor } from './backend.ts';
 import { HistValue, histKey, histMain, histSameKey, histSeekKey, histSub } from './key-index.ts';
 import { KeyValueHead } from './key-value.ts';
 import type { ScanReader } from './overlay.ts';
-import { type PackedLayer, RowPacker, unpackSegment } from './packed-layer.ts';
 import { Revision } from './revision.ts';
 import type { Links, VersionLinks } from './version-links.ts';
 
@@ -124,26 +120,4 @@ function followLinks({ from, to }: CompactionScan, { previous, nextMain }: Links
     dead.push({ histKey: histSeekKey(ROW.histKey, main, sub), isTombstone: false, valueBytes });
   }
   return nextMain > to;
-}
-
-/** For another thread. A row's value is the tombstone flag and the value's length. */
-export function packDeadVersions(dead: readonly DeadVersion[]): PackedLayer {
-  const packer = new RowPacker();
-  const value = new Uint8Array(5);
-  for (const { histKey, isTombstone, valueBytes } of dead) {
-    value[0] = Number(isTombstone);
-    putUint32LE(value, 1, valueBytes);
-    packer.add('hist', histKey, value);
-  }
-  return packer.finish();
-}
-
-export function unpackDeadVersions(packed: PackedLayer): DeadVersion[] {
-  const dead: DeadVersion[] = [];
-  for (const segment of packed) {
-    unpackSegment(segment, (_, histKey, value) => {
-      dead.push({ histKey, isTombstone: value[0] === 1, valueBytes: getUint32LE(value, 1) });
-    });
-  }
-  return dead;
 }

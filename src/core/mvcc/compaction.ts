@@ -3,9 +3,8 @@
  * and starts over after a crash.
  */
 import { assert } from '../base/assert.ts';
-import { Queue } from '../base/queue.ts';
 import type { Job } from '../ports/job.ts';
-import { type CompactionScan, type DeadVersion, type ScanResult, scanCompaction } from './compaction-scan.ts';
+import { type CompactionScan, type DeadVersion, scanCompaction } from './compaction-scan.ts';
 import { histMain, histSub } from './key-index.ts';
 import type { CompactionHash } from './hash-kv.ts';
 import { RevisionHasher } from './revision-hasher.ts';
@@ -14,14 +13,7 @@ import { encodeRevision } from './revision.ts';
 import type { VersionLinks } from './version-links.ts';
 import type { WriteBuffer } from './write-buffer.ts';
 
-/**
- * Starts a scan of the backend's newest commit on another thread, and returns whether it has. It calls `onResult` later,
- * without a result if it has failed.
- */
-export type BackgroundScanner = (scan: CompactionScan, onResult: (result: ScanResult | undefined) => void) => boolean;
-
 export interface CompactionPlan extends Omit<CompactionScan, 'position'> {
-  readonly scanner?: BackgroundScanner | undefined;
   readonly links: VersionLinks;
   /**
    * Whether to hash the history between `from` and `to` before deleting it. Valid only if that history is still
@@ -40,13 +32,8 @@ export class CompactionJob implements Job<number> {
   readonly #buffer: WriteBuffer;
   readonly #plan: CompactionPlan;
   readonly #hasher: RevisionHasher | undefined;
-  /** Every row of `rev` before this is scanned. undefined: all are. */
-  #position: Uint8Array | undefined;
-  /** Found and not deleted yet. */
-  readonly #dead = new Queue<DeadVersion>();
-  /** From this count of flushes on, the backend has all that preceded the job. Infinity once the scanner has failed. */
-  #scannableAtFlush: number;
-  #isScanning = false;
+  /** Every row of `rev` before this is scanned. */
+  #position: Uint8Array;
   #finished = false;
   /** Versions and tombstones. */
   #deletedRows = 0;
@@ -55,14 +42,8 @@ export class CompactionJob implements Job<number> {
     this.#buffer = buffer;
     this.#plan = plan;
     this.#position = encodeRevision(Math.max(plan.from, 0), 0);
-    this.#scannableAtFlush = buffer.flushes + (buffer.flushing ? 2 : 1);
     const { from: compactRevision, to: hashRevision } = plan;
     if (plan.hashes) this.#hasher = new RevisionHasher({ hashRevision, compactRevision }, { tombstonesAreKept: true });
-  }
-
-  /** Whether the job waits for its scanner. */
-  get isBlocked(): boolean {
-    return this.#isScanning;
   }
 
   step(units: number): boolean {
@@ -71,10 +52,11 @@ export class CompactionJob implements Job<number> {
       this.#hasher.work(this.#buffer, units);
       return false;
     }
-    if (this.#dead.size === 0 && !this.#isScanning && this.#position !== undefined) this.#scan(this.#position, units);
-    // A scanned row yields at most two versions.
-    for (let left = 2 * units; left > 0 && this.#dead.size > 0; left--) this.#delete(this.#dead.shift() as DeadVersion);
-    if (this.#position === undefined && this.#dead.size === 0) this.#finish();
+    const { from, to, links } = this.#plan;
+    const { dead, next } = scanCompaction(this.#buffer, { from, to, position: this.#position }, units, links);
+    for (const version of dead) this.#delete(version);
+    if (next === undefined) this.#finish();
+    else this.#position = next;
     return this.#finished;
   }
 
@@ -89,24 +71,6 @@ export class CompactionJob implements Job<number> {
     else this.#plan.links.clear();
     this.#plan.onClose();
   }
-
-  #scan(position: Uint8Array, units: number): void {
-    const { from, to, scanner, links } = this.#plan;
-    const scan = { from, to, position };
-    this.#isScanning = this.#buffer.flushes >= this.#scannableAtFlush && scanner?.(scan, this.#scanned) === true;
-    if (!this.#isScanning) this.#scanned(scanCompaction(this.#buffer, scan, units, links));
-  }
-
-  /** Only step() deletes, so a result that arrives after close() cannot reach a database that was installed since. */
-  readonly #scanned = (result: ScanResult | undefined): void => {
-    this.#isScanning = false;
-    if (result === undefined) {
-      this.#scannableAtFlush = Infinity;
-      return;
-    }
-    for (const version of result.dead) this.#dead.push(version);
-    this.#position = result.next;
-  };
 
   #delete({ histKey, isTombstone, valueBytes }: DeadVersion): void {
     this.#buffer.delete('rev', encodeRevision(histMain(histKey), histSub(histKey), isTombstone));

@@ -5,7 +5,7 @@
 import { assert, unreachable } from '../base/assert.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import { type Job, WorkJob } from '../ports/job.ts';
-import { type BackgroundScanner, CompactionJob } from './compaction.ts';
+import { CompactionJob } from './compaction.ts';
 import { CountIndex, type Tail } from './count-index.ts';
 import type { MvccEvent } from './event.ts';
 import type { ValueVisitor } from './backend.ts';
@@ -289,7 +289,7 @@ export class MvccStore implements RangeSource {
    * because a compaction may have been accepted meanwhile or left unfinished. The deletes accumulate in the write
    * buffer, so flush as the job runs. With `wantsHash`, the job first reads the entire store for compactionHashes.
    */
-  compactionJob(wantsHash = true, scanner?: BackgroundScanner): CompactionJob | undefined {
+  compactionJob(wantsHash = true): CompactionJob | undefined {
     if (this.#compacting || this.#finishedCompactRev === this.#compactRev) return undefined;
     this.#compacting = true;
     const hashes = wantsHash && this.#hashesNextCompaction;
@@ -298,7 +298,6 @@ export class MvccStore implements RangeSource {
       from: this.#finishedCompactRev,
       to: this.#compactRev,
       hashes,
-      scanner,
       links: this.#links,
       onDeleted: (histRow, valueBytes) => this.observer?.compacted(histRow, valueBytes),
       onFinished: (revision, hash, deletedRows) => {

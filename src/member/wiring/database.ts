@@ -44,10 +44,7 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
       jobs,
       logger: logger.child('compactor'),
       nextJob: () =>
-        store.compactionJob(
-          config.featureGates.CompactHashCheck || state.backend.sizeInUseBytes() <= HASHED_BYTES_MAX,
-          (scan, onResult) => services.server.storage?.scanCompaction(scan)?.then(onResult) !== undefined,
-        ),
+        store.compactionJob(config.featureGates.CompactHashCheck || state.backend.sizeInUseBytes() <= HASHED_BYTES_MAX),
       flusher,
       pendingBytes: () => buffer.bytes,
       isShortOfSpace: () => services.volumes?.isNearlyFull === true,

@@ -6,16 +6,11 @@ import { CompactionPace } from './compaction-pace.ts';
 import type { Flusher } from './flusher.ts';
 import type { JobRunner } from '../job-runner.ts';
 
-interface BlockingJob extends Job<unknown> {
-  /** Whether the job waits for another thread. */
-  readonly isBlocked?: boolean;
-}
-
 export interface CompactorDeps {
   readonly jobs: JobRunner;
   readonly logger: Logger;
   /** Returns the remaining work of the latest accepted compaction, or undefined if there is none. */
-  readonly nextJob: () => BlockingJob | undefined;
+  readonly nextJob: () => Job<unknown> | undefined;
   /** Flushes the compaction's deletions, which accumulate in the write buffer. */
   readonly flusher: Flusher;
   /** Bytes in the write buffer. */
@@ -98,7 +93,7 @@ export class Compactor {
     this.kick();
   }
 
-  async #run(job: BlockingJob): Promise<void> {
+  async #run(job: Job<unknown>): Promise<void> {
     const { jobs, logger, monotonicMs, metrics } = this.#deps;
     const flushed = new FlushedJob(
       job,
@@ -142,7 +137,7 @@ class FlushedJob implements Job<undefined> {
   /** The end of the current pause, and the revisions left to scan before the next one. */
   #pausedUntilMs = 0;
   #batchLeft: number;
-  readonly #job: BlockingJob;
+  readonly #job: Job<unknown>;
   readonly #deps: CompactorDeps;
   readonly #isCutShort: () => boolean;
   /** A caller waits for the compaction, so it runs at full speed. */
@@ -159,7 +154,7 @@ class FlushedJob implements Job<undefined> {
    */
   #isAlone = true;
 
-  constructor(job: BlockingJob, deps: CompactorDeps, isCutShort: () => boolean, isAwaited: () => boolean) {
+  constructor(job: Job<unknown>, deps: CompactorDeps, isCutShort: () => boolean, isAwaited: () => boolean) {
     this.#isAwaited = isAwaited;
     this.#pace = new CompactionPace(deps);
     this.#job = job;
@@ -168,10 +163,9 @@ class FlushedJob implements Job<undefined> {
     this.#batchLeft = deps.pauses?.batchRevisions ?? Infinity;
   }
 
-  /** Whether the job must wait: for its scan, a flush, its pace or a configured pause. */
+  /** Whether the job must wait: for a flush, its pace or a configured pause. */
   get mustWait(): boolean {
     if (this.#isCutShort()) return false;
-    if (this.#job.isBlocked === true) return true;
     if (!this.#isAwaited() && this.#pace.isAhead()) return true;
     if (this.#isFlushing && (!this.#isAlone || this.#addedBytes >= this.#batchBytes())) return true;
     return this.#pausedUntilMs > 0 && this.#deps.monotonicMs() < this.#pausedUntilMs;

@@ -57,8 +57,6 @@ export const MARKS = [
   'fencedOff',
   'restored',
   'timeout',
-  'blocksRewrittenByThread',
-  'compactionScannedByThread',
   'prefetched',
 ] as const;
 

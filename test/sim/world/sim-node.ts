@@ -31,7 +31,7 @@ import { SimClock } from './sim-clock.ts';
 import { withSmallJournal } from '../../support/databases.ts';
 import { DATABASE_PAGE_BYTES, JOURNAL_GENERATION_BYTES, SimDatabase } from './sim-database.ts';
 import { SimReaders } from './sim-readers.ts';
-import { openSimStorage } from './sim-storage-thread.ts';
+import { SimStorageThread } from './sim-storage-thread.ts';
 import { simImport, simVerifier } from './sim-verifier.ts';
 import { isDamage } from '#core/base/damage.ts';
 import { SimDisk } from './sim-disk.ts';
@@ -218,7 +218,7 @@ export class SimNode {
       openStorageWorker: (backend) => {
         if (hasStorageThread !== true || !(backend instanceof Database)) return undefined;
         const random = new SeededRandom(this.#random.uint32());
-        return openSimStorage(backend, { scheduler, marks, random, isAlive: () => process.alive });
+        return new SimStorageThread(backend, { scheduler, marks, random, isAlive: () => process.alive });
       },
       writeWindowBytes,
       wal: { segmentBytes, fillAhead },

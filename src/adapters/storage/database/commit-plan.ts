@@ -4,10 +4,9 @@ import { equalBytes } from '#core/base/bytes.ts';
 import { type Reader, TABLES, type Table } from '#core/mvcc/backend.ts';
 import { type Layer, rowsOf } from '#core/mvcc/layer.ts';
 import { mergeRows } from '#core/mvcc/merged-rows.ts';
-import { type PackedLayer, PackedSequence, RowPacker } from '#core/mvcc/packed-layer.ts';
+import { RowPacker } from '#core/mvcc/packed-layer.ts';
 import { DELETED } from '#core/mvcc/row-bytes.ts';
 import type { RowSequence } from '#core/mvcc/sorted-rows.ts';
-import type { Work } from '#core/ports/job.ts';
 import { HEADER_BYTES } from '../lmdb/page-format.ts';
 import { type FileWrites, type RewriteBase, rewriteTable } from './block-writer.ts';
 import { CHECKPOINT_START, type CheckpointPosition, type CheckpointSlice, checkpointSlice } from './checkpoint.ts';
@@ -32,10 +31,6 @@ const ROW_BYTES = 100;
 const CHECKPOINT_PACE = 1.25;
 /** Bounds the memory and the disk requests of one commit, because each row may rewrite a block. */
 const CHECKPOINT_ROWS_MAX = 16_384;
-/** A larger batch is not sent to another thread, which would need two more copies of it. */
-const PACKED_BYTES_MAX = 16 * 1024 ** 2;
-/** Packing a row takes about as long as copying this many bytes. */
-const ROW_WORK_BYTES = 512;
 
 export interface JournalLimits {
   /** The size at which a generation's checkpoint begins. With 0, no row enters the journal. */
@@ -58,19 +53,6 @@ export interface CommitBase extends IndexState {
   readonly pageBytes: number;
 }
 
-/** The changed rows of some tables, and the sums that identify the commit to which they apply. */
-export interface RewriteRequest {
-  readonly tables: ReadonlyMap<Table, PackedLayer>;
-  readonly sums: Uint8Array;
-  readonly pageBytes: number;
-}
-
-/** The writes of the blocks that replace the changed ones, and the sums after them. */
-export interface RewriteResult {
-  readonly rows: PackedLayer;
-  readonly sums: Uint8Array;
-}
-
 /** Changes nothing that `base` can see, so a failed commit needs no rollback. */
 export class CommitPlan {
   /** Set once all writes have been produced. */
@@ -86,7 +68,6 @@ export class CommitPlan {
   readonly #packer = new RowPacker(SEGMENT_BYTES);
   /** The batch's index rows bypass the journal, because they would fill much of it or it is full. */
   readonly #isDirect: boolean;
-  readonly #packedTables = new Set<Table>();
 
   /** `layers` are the batch's rows, newest first. */
   constructor(base: CommitBase, layers: readonly Layer[], { generationBytes, checkpointRowsMin }: JournalLimits) {
@@ -104,32 +85,10 @@ export class CommitPlan {
     this.#isDirect = 2 * rows * ROW_BYTES > generationBytes || this.#before.bytes >= 2 * generationBytes;
   }
 
-  /** Packs the changes of the tables that another thread can rewrite. A unit is a byte. writes() then needs its result. */
-  *packRewrite(): Work<RewriteRequest> {
-    const tables = new Map<Table, PackedLayer>();
-    const isLarge = this.#layers.reduce((sum, { bytes }) => sum + bytes, 0) > PACKED_BYTES_MAX;
-    for (const table of TABLES) {
-      // The slice of the checkpoint is bounded, whatever the size of the batch.
-      if (isLarge && !this.#isJournaled(table)) continue;
-      const packer = new RowPacker();
-      for (const rows = this.#changesOf(table); rows.live; rows.next()) {
-        const { key, value } = rows;
-        packer.add(table, key, value);
-        yield ROW_WORK_BYTES + value.length;
-      }
-      tables.set(table, packer.finish());
-      this.#packedTables.add(table);
-    }
-    return { tables, sums: this.#base.journal.sums.bytes, pageBytes: this.#base.pageBytes };
-  }
-
-  *writes(rewritten?: RewriteResult): FileWrites {
+  *writes(): FileWrites {
     const { journal } = this.#base;
-    assert(rewritten !== undefined || this.#packedTables.size === 0, 'packed tables were not rewritten');
-    if (rewritten !== undefined) yield* this.#rewrittenBlocks(rewritten);
     for (const table of TABLES) {
       if (this.#isJournaled(table)) yield* this.#journalRows(table, rowsOf(this.#layers, table));
-      if (this.#packedTables.has(table)) continue;
       for (const write of rewriteTable(this.#rewriting, table, this.#changesOf(table))) {
         yield write;
         if (this.#packer.segments.length > 0) yield* this.#segments();
@@ -149,14 +108,6 @@ export class CommitPlan {
     const result = isChanged ? { active: this.#active, older: next && older, sums } : journal;
     if (isChanged) yield directoryWrite(result);
     this.result = { journal: result, checkpoint: next ?? CHECKPOINT_START };
-  }
-
-  *#rewrittenBlocks({ rows, sums }: RewriteResult): FileWrites {
-    this.#rewriting.nextSums.bytes.set(sums);
-    for (const writes = new PackedSequence(rows); writes.live; writes.next()) {
-      const { table, key, value } = writes;
-      yield { table, key, value: value === DELETED ? undefined : value };
-    }
   }
 
   #isJournaled(table: Table): boolean {

@@ -17,17 +17,10 @@ import type {
 import { AppendLayer, MapLayer, type Layer } from '#core/mvcc/layer.ts';
 import { LayersBatch } from '#core/mvcc/layers-batch.ts';
 import { DELETED } from '#core/mvcc/row-bytes.ts';
-import type { Work } from '#core/ports/job.ts';
 import type { OnDamage } from './block-view.ts';
 import type { FileWrites } from './block-writer.ts';
 import { CHECKPOINT_START } from './checkpoint.ts';
-import {
-  CommitPlan,
-  type IndexState,
-  type JournalLimits,
-  type RewriteRequest,
-  type RewriteResult,
-} from './commit-plan.ts';
+import { CommitPlan, type IndexState, type JournalLimits } from './commit-plan.ts';
 import { DatabaseView } from './database-view.ts';
 import { isStored, readJournal } from './journal.ts';
 
@@ -38,16 +31,9 @@ export interface DatabaseSettings {
   readonly journalLimits: (sizeInUseBytes: number) => JournalLimits;
 }
 
-/** Rewrites a commit's blocks on another thread. */
-export interface BlockRewriter {
-  /** Returns undefined, without running `packing`, if it declines. Resolves to undefined if it has failed. */
-  rewrite(packing: Work<RewriteRequest>): Promise<RewriteResult | undefined> | undefined;
-}
-
 export class Database implements StoredBackend {
   readonly file: StoredBackend;
   onDamage: OnDamage | undefined;
-  rewriter: BlockRewriter | undefined;
   readonly #settings: DatabaseSettings;
   /** As of the last commit whose `done` was called. */
   #index: IndexState;
@@ -86,29 +72,13 @@ export class Database implements StoredBackend {
     const layers = batch instanceof LayersBatch ? batch.layers : collect(batch.operations());
     const file = this.file.view();
     const rows = new DatabaseView(file, this.#index.journal);
-    const newPlan = (): CommitPlan => new CommitPlan({ ...this.#index, file, rows, pageBytes }, layers, limits);
+    const plan = new CommitPlan({ ...this.#index, file, rows, pageBytes }, layers, limits);
     const end = (): void => {
       this.#plan = undefined;
       rows.close();
     };
-    this.#plan = newPlan();
-    const rewriting = this.rewriter?.rewrite(this.#plan.packRewrite());
-    if (rewriting === undefined) return this.#write(batch, undefined, end, done);
-    void rewriting.then((rewritten) => {
-      // Packing has consumed the plan's rows.
-      if (rewritten === undefined) this.#plan = newPlan();
-      this.#write(batch, rewritten, end, done);
-    });
-  }
-
-  #write(
-    { size, isAwaited }: Batch,
-    rewritten: RewriteResult | undefined,
-    end: () => void,
-    done: (error: Error | undefined) => void,
-  ): void {
-    const plan = must(this.#plan, 'plan of a commit');
-    const writes = { size, isAwaited, operations: () => new Writes(plan.writes(rewritten)) };
+    this.#plan = plan;
+    const writes = { size: batch.size, isAwaited: batch.isAwaited, operations: () => new Writes(plan.writes()) };
     try {
       this.file.commit(writes, (error) => {
         end();

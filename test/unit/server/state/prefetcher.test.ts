@@ -18,7 +18,7 @@ function setUp(isCold: boolean) {
   const reads: { keys: string[]; end: () => void }[] = [];
   const prefetch = (keys: readonly Uint8Array[]) =>
     new Promise<void>((resolve) => void reads.push({ keys: keys.map((key) => toBinaryString(key)), end: resolve }));
-  const worker = { isCold, prefetch, scanCompaction: () => undefined, stop: () => Promise.resolve() };
+  const worker = { isCold, prefetch, stop: () => Promise.resolve() };
   const clock = new ManualClock();
   const prefetcher = new Prefetcher(worker, clock, () => {});
   const waiting = () => [1, 2, 3].filter((index) => prefetcher.mustWait(update(index)));
