@@ -16,7 +16,8 @@ const PREFACE = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 const DEFAULT_WINDOW_BYTES = 65_535;
 /** The same as h2load's. */
 const LARGE_WINDOW_BYTES = 2 ** 30 - 1;
-const PING_PAYLOAD = new Uint8Array(8);
+/** grpc-go's, by which a server can tell these PINGs from those of a keepalive. */
+const PING_PAYLOAD = Uint8Array.of(2, 4, 16, 16, 9, 14, 7, 7);
 const READ_BUFFER_BYTES = 256 * 1024;
 const STREAM_ID_MAX = 2 ** 31 - 1;
 

@@ -163,6 +163,14 @@ describe('h2 transport at frame level', () => {
       await client.sync();
       expect(client.frames.filter(({ type }) => type === T.Ping)).toHaveLength(1);
     });
+
+    it("acknowledges grpc-go's bandwidth PING after a later PING", async () => {
+      const client = await connect();
+      const pings = [Buffer.of(2, 4, 16, 16, 9, 14, 7, 7), Buffer.alloc(8)];
+      client.send(Buffer.concat(pings.map((ping) => frame(T.Ping, 0, 0, ping))));
+      const acknowledged = () => client.frames.filter(({ type }) => type === T.Ping).map(({ payload }) => payload);
+      await vi.waitFor(() => expect(acknowledged()).toEqual(pings.toReversed()), 10_000);
+    });
   });
 
   describe('header blocks', () => {

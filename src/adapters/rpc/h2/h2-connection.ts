@@ -24,6 +24,7 @@ import { HeaderBlock } from './header-block.ts';
 import { HEADER_LIST_BYTES_MAX, HpackDecoder } from './hpack-decoder.ts';
 import { HttpStream } from './http-stream.ts';
 import { PeerSettings } from './peer-settings.ts';
+import { PingAcks } from './ping-acks.ts';
 import {
   ConnectionError,
   ErrorCode,
@@ -77,6 +78,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   readonly #settings = new PeerSettings();
   readonly #guard = new FloodGuard((ms) => this.#owner.options.clock.after(ms, this.#readScheduler.pause()));
   readonly #pings: PingPolicy;
+  readonly #pingAcks: PingAcks;
   readonly #streams = new StreamTable<ConnectionStream>();
   readonly #streamsMax: number;
   /** The highest stream id the client has used; streams up to it that are not in the map are closed. */
@@ -113,6 +115,10 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     });
     this.maxReceiveBytes = options.opener.maxReceiveBytes;
     this.#pings = pingPolicy(options, this.peer.isTls);
+    this.#pingAcks = new PingAcks(options.clock, (payload) => {
+      this.writer.raw(FrameType.Ping, Flag.Ack, payload);
+      this.queued();
+    });
     this.#streamsMax = Math.min(options.maxConcurrentStreams, OPEN_STREAMS_MAX);
     this.#readScheduler = new ReadScheduler({
       socket,
@@ -404,8 +410,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     if (streamId !== 0) throw protocolError('PING on a stream');
     if (end - start !== 8) throw frameSizeError('PING', end - start);
     if ((flags & Flag.Ack) !== 0) return;
-    this.writer.raw(FrameType.Ping, Flag.Ack, buf.subarray(start, end));
-    this.queued();
+    this.#pingAcks.acknowledge(buf.subarray(start, end));
     if (this.#pings.isTooMany(this.#readScheduler.nowMs, this.#streams.size)) {
       throw new ConnectionError(ErrorCode.EnhanceYourCalm, TOO_MANY_PINGS);
     }
@@ -587,6 +592,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#timers.stop();
+    this.#pingAcks.stop();
     this.writer.clear();
     this.#updateSocketBacklog(0);
     for (const stream of this.#streams.all()) stream.reset();
