@@ -12,12 +12,14 @@ export interface SliceGrowth {
 }
 
 export const SLICE_GROWTH = {
+  /** ApplyLoop. Other members keep admitting writes, so a member that applies too little falls ever further behind. */
+  apply: { share: 1, min: 5, max: 16 },
   /** ApplyLoop, while a watch stream starves. The events of the shortest slice fit into the smallest flow-control window. */
-  apply: { share: 1 / 4, min: 0.25, max: 5 },
+  applyBesideWatch: { share: 1 / 4, min: 0.25, max: 5 },
   /** JobRunner. A put needs several iterations, and waits for a slice in each. */
   job: { share: 1 / 8, min: 0.25, max: 3 },
-  /** Committer. A large request takes about 100 iterations, with one slice in each. */
-  commit: { share: 0.35, min: 0.35 / 16, max: 0.35 * 8 },
+  /** Committer. A large request takes about 100 iterations, with one slice in each. It must keep up with applying. */
+  commit: { share: 0.35, min: 0.35 / 16, max: 8 },
   /** WriteScheduler, for the chunks of large responses. */
   send: { share: 1, min: 0.05, max: 4 },
   /** WriteScheduler, for watch events. Sending a large write to three watchers takes almost as long as the write. */

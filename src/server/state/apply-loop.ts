@@ -12,8 +12,6 @@ import type { Proposals } from '../raft/proposals.ts';
 import type { Prefetcher } from './prefetcher.ts';
 import { readEntry } from './read-entry.ts';
 
-/** How long applying may block the event loop before it yields. */
-const SLICE_MS = SLICE_GROWTH.apply.max;
 /** With a longer backlog, the member is falling behind its peers, and slices are not shortened. */
 const SHORT_BACKLOG_MAX = 2500;
 /** Entries applied between two checks for a full write buffer. */
@@ -114,6 +112,8 @@ export class ApplyLoop {
   #large: LargeEntry | undefined;
   /** The latest reading of the monotonic clock. */
   #nowMs = 0;
+  /** The previous slice left work, and the next one follows without a pause. */
+  #isContinuing = false;
 
   constructor(deps: ApplyLoopDeps, appliedIndex: number, appliedTerm: number) {
     this.#deps = deps;
@@ -237,8 +237,11 @@ export class ApplyLoop {
   }
 
   #sliceMs(startMs: number): number {
-    if (this.backlog > SHORT_BACKLOG_MAX || this.#running().isWatchStarving?.(startMs) !== true) return SLICE_MS;
-    return grownSlice(SLICE_GROWTH.apply, startMs - this.#nowMs);
+    const othersMs = startMs - this.#nowMs;
+    if (this.backlog <= SHORT_BACKLOG_MAX && this.#running().isWatchStarving?.(startMs) === true)
+      return grownSlice(SLICE_GROWTH.applyBesideWatch, othersMs);
+    // Otherwise the time since the previous slice may have been idle.
+    return grownSlice(SLICE_GROWTH.apply, this.#isContinuing ? othersMs : 0);
   }
 
   #scheduleNext(): void {
@@ -250,9 +253,10 @@ export class ApplyLoop {
       this.#scheduled = false;
       this.#slice();
     };
+    this.#isContinuing = restMs === 0 && this.#canContinue(isBlocked);
     // Pause even if the queue is empty. Otherwise the next entries would be applied at once.
     if (restMs > 0) this.#cancelPause = clock.after(restMs, proceed);
-    else if (!this.#canContinue(isBlocked)) return;
+    else if (!this.#isContinuing) return;
     else if (this.#large === undefined || slices === undefined) clock.soon(proceed);
     else clock.after(slices.pauseMs, proceed);
     this.#scheduled = true;

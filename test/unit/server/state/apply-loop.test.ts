@@ -26,6 +26,7 @@ class Rig {
   readonly log: string[] = [];
   result: ApplyResult | EntryJob = OK;
   isBlocked = false;
+  applyMs = 0;
   /** Resolving this raises the alarm that the loop waits for. */
   raised = Promise.withResolvers<void>();
   readonly loop: ApplyLoop;
@@ -35,6 +36,7 @@ class Rig {
     this.loop.start({
       apply: (command: Command) => {
         this.log.push(command.kind);
+        this.clock.nowMs += this.applyMs;
         return this.result;
       },
       applyConfChange: () => {
@@ -55,6 +57,24 @@ class Rig {
 }
 
 describe('ApplyLoop', () => {
+  test.each([
+    [0, 5],
+    [12, 12],
+    [100, 16],
+  ])('with a backlog and %d ms of other work, the next slice takes %d ms', (othersMs, sliceMs) => {
+    const rig = new Rig();
+    const due: (() => void)[] = [];
+    rig.clock.soon = (run) => void due.push(run);
+    rig.applyMs = 1;
+    // Idle time is not work, so it does not lengthen the first slice.
+    rig.clock.nowMs += 1000;
+    rig.loop.push(Array.from({ length: 100 }, (_, at) => alarm(at + 1, 1n)));
+    expect(rig.loop.appliedIndex).toBe(5);
+    rig.clock.nowMs += othersMs;
+    due.shift()?.();
+    expect(rig.loop.appliedIndex).toBe(5 + sliceMs);
+  });
+
   test('applies every kind of entry in order, and reports the applied index once per batch', () => {
     const rig = new Rig(4);
     const legacy = encodeRequest({ ID: 1n, method: 'PUT', path: '/0/version', val: '3.5.0' });
