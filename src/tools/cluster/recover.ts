@@ -24,7 +24,7 @@ import {
 } from './recovery-plan.ts';
 import type { Setup } from './setup.ts';
 import { checkStaging, type Staging } from './staging.ts';
-import { Refusal, runSteps, type Step } from './steps.ts';
+import { Refusal, retry, runSteps, type Step } from './steps.ts';
 import { labelOf, votersOf, type ClusterView, type ListedMember } from './view.ts';
 
 export interface NewIdentity {
@@ -143,12 +143,22 @@ async function sameRecovery(setup: Setup, { choice, survivors }: RecoveryRequest
   const record = installedRecovery(setup);
   if (record?.choice !== choice) return undefined;
   // If others have joined since, that recovery has succeeded, and this is a new one.
-  const view = await context
-    .connect()
-    .observe([clientUrlOf(machine)])
-    .catch(() => undefined);
-  // A member that is just starting neither responds nor releases its directory.
-  const members = view?.members ?? (await survivors.votersOf(resolve(dataDir)).catch(() => []));
+  const members = await retry(context, async () => {
+    const view = await context
+      .connect()
+      .observe([clientUrlOf(machine)])
+      .catch(() => undefined);
+    try {
+      return view?.members ?? (await survivors.votersOf(resolve(dataDir)));
+    } catch (error) {
+      // A member that is just starting neither responds nor releases its directory.
+      throw new Error(
+        `the member of an interrupted recovery does not respond, and ${dataDir} cannot be read (${messageOf(error)}). ` +
+          'To recover anew, stop that member and choose a state with another --from',
+        { cause: error },
+      );
+    }
+  });
   return members.length > 1 ? undefined : record;
 }
 

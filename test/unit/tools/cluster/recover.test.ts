@@ -202,6 +202,16 @@ describe('a second run', () => {
     await expect(run([])).rejects.toThrow('--gone q2');
   });
 
+  test('an interrupted recovery is not completed while its member can be neither reached nor read', async () => {
+    const { host, run, interrupt, api, survivors } = await machineWith();
+    await run(['q2']);
+    interrupt();
+    api.observe = () => Promise.reject(new Error('down'));
+    survivors.votersOf = () => Promise.reject(new Error('in use'));
+    await expect(run([])).rejects.toThrow('cannot be read (in use)');
+    expect(readRecord(host.layout)).toMatchObject({ isDone: false });
+  });
+
   test('a superseded directory is still a survivor after a second interruption', async () => {
     const { run, interrupt, newSetup, request } = await machineWith();
     await run(['q2'], BACKUP);
