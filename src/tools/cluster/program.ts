@@ -19,6 +19,14 @@ export function programOf({ argv: [, script = ''], execPath, execArgv, env }: In
   return [linkTo(execPath), ...execArgv, script];
 }
 
+/** The variables that npm's launcher has set (ADR 4), as `NAME=VALUE`. The archive's launcher sets them at each start. */
+export function variablesOf(program: readonly string[], env: Invocation['env']): string[] {
+  if (program.length === 1) return [];
+  return Object.entries(env)
+    .filter(([name]) => name.startsWith('MALLOC_') || name === 'UV_THREADPOOL_SIZE')
+    .map(([name, value = '']) => `${name}=${value}`);
+}
+
 /** A path that cannot be resolved is returned as it is. */
 export function realPathOf(path: string): string {
   try {

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { PUBLIC, replaceFile, writeFile } from './files.ts';
 import { layoutOf, type Host, type Owner } from './host.ts';
-import { realPathOf } from './program.ts';
+import { realPathOf, variablesOf } from './program.ts';
 import { isHiddenFromService, MEMBER_UNIT, memberDropIn, RENEWAL_TIMER, renewalUnit, SERVICE_USER } from './units.ts';
 
 const UNIT_DIR = '/etc/systemd/system';
@@ -40,6 +40,7 @@ export function systemdHost(program: readonly string[]): Host {
         [...program, `--config-file=${layout.configFile}`],
         layout.environmentFile,
         backupDir,
+        variablesOf(program, process.env),
       );
       replaceFile(join(UNIT_DIR, `${UNIT}.d`, 'cluster.conf'), dropIn, PUBLIC);
       run('systemctl', 'daemon-reload');

@@ -70,11 +70,17 @@ ExecStart=${commandLine([...program, 'certs', 'renew', '--if-due'])}
 }
 
 /** What differs between machines. As a drop-in, it also applies to a unit that was installed by hand. */
-export function memberDropIn(command: readonly string[], environmentFile: string, backupDir?: string): string {
+export function memberDropIn(
+  command: readonly string[],
+  environmentFile: string,
+  backupDir?: string,
+  variables: readonly string[] = [],
+): string {
   return [
     '[Service]',
     'ExecStart=',
     `ExecStart=${commandLine(command)}`,
+    ...variables.map((variable) => `Environment=${quoted(variable)}`),
     `EnvironmentFile=-${environmentFile}`,
     ...(backupDir === undefined ? [] : [`ReadWritePaths=${quoted(`-${backupDir}`)}`]),
     '',

@@ -2,7 +2,8 @@
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { programOf } from '#tools/cluster/program.ts';
+import { programOf, variablesOf } from '#tools/cluster/program.ts';
+import { memberDropIn } from '#tools/cluster/units.ts';
 
 /** Two releases, and the link `current` to the first. Not in TMPDIR, which the service cannot see. */
 function installation(): string {
@@ -38,4 +39,15 @@ test.runIf(isLinux)('a package keeps the links to Node and to its folder', () =>
   const script = join(dir, 'current/lib/quorate.mjs');
   const started = { argv: ['node', script], execPath: join(dir, '2/lib/node'), execArgv: ['--x'] };
   expect(programOf({ ...started, env: { PATH: join(dir, 'bin') } })).toEqual([join(dir, 'bin/node'), '--x', script]);
+});
+
+test("the unit of a package keeps the launcher's variables, and that of an archive needs none", () => {
+  const env = { MALLOC_ARENA_MAX: '1', UV_THREADPOOL_SIZE: '8', AWS_SECRET_ACCESS_KEY: 'secret' };
+  const linesOf = (program: string[]) =>
+    memberDropIn(program, '/etc/quorate/environment', undefined, variablesOf(program, env)).match(/^Environment=.*/gm);
+  expect(linesOf(['/usr/bin/node', '/opt/quorate.mjs'])).toEqual([
+    'Environment=MALLOC_ARENA_MAX=1',
+    'Environment=UV_THREADPOOL_SIZE=8',
+  ]);
+  expect(linesOf(['/opt/quorate/quorate'])).toBeNull();
 });
