@@ -14,8 +14,8 @@ import type { Settings } from './settings.ts';
 const BURST_IN_FLIGHT = 500;
 const OVERLOAD_FACTOR = 2;
 /**
- * A light load precedes the overload on the same connections, as in a real cluster. Its short round trips set a peak
- * bandwidth that keeps the receive windows from growing later.
+ * A light load precedes the overload on the same connections, as in a real cluster. Its short round trips can set a
+ * peak bandwidth that keeps the receive windows from growing later.
  */
 const CALM_FACTOR = 0.1;
 const CALM_MS = 2000;

@@ -8,7 +8,7 @@ export const IN_OPERATION = `- **Data**: keys and their index are stored in LMDB
   lose an acknowledged write. The wait [costs availability](operations.md#members-run-and-none-leads) while other voters are down.
 - **A member whose [disk was rolled back](operations.md#a-disk-was-rolled-back)** rejoins in the same way, once the leader's heartbeat reveals the rollback.
 - **A first member that lost its disk and bootstrapped again** [stops](operations.md#a-member-has-diverged) when a member of the real cluster reaches it, and keeps its data.
-- **A new member whose own connections are rejected** serves over those of its peers, as in etcd, but only if they run this release of quorate and the cluster was not restored from a snapshot.
+- **A new member whose own connections are rejected** serves over those of its peers, as in etcd, but only if they are quorate members that support it and the cluster was not restored from a snapshot.
   Otherwise it waits, and logs the connection errors.
 - **When the leader's process exits**, the other members elect a new leader at once instead of after an election timeout.
 - **After a leader change**, pending writes, linearizable reads and lease renewals continue with the new leader. In etcd, the writes time out and the reads fail with \`leader changed\`.

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { BACKGROUND_SEED_MIN } from './background-work.ts';
 import { ALL_MUTATIONS, findMutation, foundBy } from './find-mutations.ts';
 import { type Mutation, MUTATIONS } from './mutations.ts';
 import { planOf } from './plan-file.ts';
@@ -16,7 +17,9 @@ describe('the simulator detects the planted bug', () => {
     { timeout: SEARCH_TIMEOUT_MS },
     async (name, mutation) => {
       const first = foundBy()[name] ?? 1;
-      const plans = [first, ...Array.from({ length: SEEDS_MAX }, (_, at) => at + 1)];
+      // Some bugs are in code that only the plans of higher seeds use.
+      const from = typeof first === 'number' && first >= BACKGROUND_SEED_MIN ? BACKGROUND_SEED_MIN : 1;
+      const plans = [first, ...Array.from({ length: SEEDS_MAX }, (_, at) => from + at)];
       const { plan } = await findMutation(mutation, plans);
       expect(plan).toBeDefined();
       if (plan !== first) console.log(`plan ${first} no longer finds "${name}"; run: npm run sim -- --mutations`);

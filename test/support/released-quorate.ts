@@ -13,12 +13,12 @@ const REPO = join(import.meta.dirname, '../..');
 const run = promisify(execFile);
 
 /** The commit of each release. 0.1.0 reports etcd version 3.6.12, and 0.2.0 reports 3.7.4. */
-const COMMITS = { '0.1.0': 'be9d69c', '0.2.0': 'ab876f6', previous: 'd0ceaca' } as const;
+const COMMITS = { '0.1.0': 'be9d69c', '0.2.0': 'ab876f6', '0.3.0': '53418d11' } as const;
 
 export type Release = keyof typeof COMMITS;
 /** The releases with storage format 1. */
 export const RELEASES = ['0.1.0', '0.2.0'] as const;
-export const PREVIOUS: Release = 'previous';
+export const PREVIOUS: Release = '0.3.0';
 
 /** Returns why the release cannot be built (a shallow clone lacks its commit), or undefined if it can. */
 export async function releaseMissing(release: Release = '0.1.0'): Promise<string | undefined> {
