@@ -33,12 +33,14 @@ const PRODUCTION_ROWS = [
   optional(PRODUCTION, 'half load: write p99', "Write p99 at half of etcd's capacity"),
   optional(DISTURBANCE, 'leader paused: until normal', 'Recovery from a pause of the leader'),
 ];
+const OVERLOAD_LAG = optional(PRODUCTION, 'overload: greatest watch lag', 'Watch lag at twice the capacity');
+const SEQUENTIAL_PUTS = select('put-1x1', 'rate', 'Sequential puts, one member');
 const PRODUCTION_MEMORY = optional(PRODUCTION, 'half load: peak anonymous memory', 'Anonymous memory, small store');
 
 /** For README.md: at most six rows. */
 export const HEADLINES: Headlines = {
   lists: [
-    [...PRODUCTION_ROWS, MEMORY, RESTART],
+    [...PRODUCTION_ROWS, OVERLOAD_LAG, SEQUENTIAL_PUTS],
     [CAPACITY, CLUSTER_CAPACITY, MEMORY, RESTART, LEADER_CRASH],
   ],
   etcdAhead: [PRODUCTION_MEMORY, DISK_WRITES, SMALL_MEMORY, HASH],
@@ -48,7 +50,7 @@ export const HEADLINES: Headlines = {
 export const SUMMARY: readonly Selection[] = [
   ...PRODUCTION_ROWS,
   optional(DISTURBANCE, 'leader paused: failed writes', 'Writes that this pause fails'),
-  optional(PRODUCTION, 'overload: greatest watch lag', 'Watch lag in overload, production shape'),
+  OVERLOAD_LAG,
   PRODUCTION_MEMORY,
   optional('shares-leases', 'capacity in nodes', 'Store for Leases'),
   optional('shares-leases', 'projected: server CPU', 'Its CPU at 100,000 nodes, projected'),
@@ -74,7 +76,7 @@ export const SUMMARY: readonly Selection[] = [
   RESTART,
   SMALL_MEMORY,
   optional('bulk-load', 'rate', 'Bulk load, three members'),
-  select('put-1x1', 'rate', 'Sequential puts'),
+  SEQUENTIAL_PUTS,
   select('put-10x50', 'rate', 'Concurrent puts'),
   select('range-10x50', 'rate', 'Concurrent reads'),
   select('watch-1000', 'rate of events', 'Events to 1,000 watchers'),

@@ -58,8 +58,7 @@ export class StorageThread implements StorageWorker {
     if (this.#worker?.isReady !== true) return undefined;
     // Only the main thread decides that data is damaged, from what it has read itself.
     const reading = this.#read(this.#worker, keys).catch((error: unknown) => {
-      if (!this.#isStopped)
-        this.#logger.warn('the storage thread failed to read ahead', { error: messageOf(error) });
+      if (!this.#isStopped) this.#logger.warn('the storage thread failed to read ahead', { error: messageOf(error) });
     });
     this.#running.add(reading);
     return reading.finally(() => this.#running.delete(reading));
