@@ -71,7 +71,6 @@ const LOSSES = {
       return existsSync(path) && readFileSync(path, 'utf8').includes('"replacing"');
     },
   },
-  WAL: { cause: (dataDir) => walFiles(dataDir).forEach((path) => truncateSync(path, 100)), isRecovering: isRejoining },
 } satisfies Record<string, Loss>;
 
 /** `first` begins a follower's recovery, which cannot end while its sources are down. `second` must complete it. */
@@ -96,6 +95,27 @@ function expectRecovery(cluster: TestCluster, loss: Loss, first: Command, second
     expect(loss.isRecovering(server.dataDir)).toBe(true);
     await Promise.all([server.replaceWith(second), ...down.map((each) => each.restart())]);
     await expect.poll(() => loss.isRecovering(server.dataDir), SOON).toBe(false);
+  });
+}
+
+/** A member replaces its WAL only while its peers offer theirs. So they run, but elect no leader to end the repair. */
+function expectWalRecovery(cluster: TestCluster, first: Command, second: Command): Promise<void> {
+  return underWrites(cluster, async () => {
+    const [{ server }] = (await cluster.followers()) as [ClusterMember];
+    const all = cluster.members.map((member) => member.server);
+    const peers = all.filter((each) => each !== server);
+    await Promise.all(all.map((each) => each.kill()));
+    for (const path of walFiles(server.dataDir)) truncateSync(path, 100);
+    const leaderless = ['--election-timeout=50000', '--initial-election-tick-advance=false'];
+    // All are killed before they are ready.
+    const begun = Promise.allSettled([server.replaceWith(first), ...peers.map((each) => each.restart(leaderless))]);
+    const isReplaced = (): boolean => walFiles(server.dataDir).some((path) => statSync(path).size > 100);
+    await expect.poll(() => isRejoining(server.dataDir) && isReplaced(), SOON).toBe(true);
+    await Promise.all(all.map((each) => each.kill()));
+    await begun;
+    expect(isRejoining(server.dataDir)).toBe(true);
+    await Promise.all([server.replaceWith(second), ...peers.map((each) => each.restart())]);
+    await expect.poll(() => isRejoining(server.dataDir), SOON).toBe(false);
   });
 }
 
@@ -146,7 +166,7 @@ describe.skipIf(missing !== undefined)('three members of the previous release', 
     expect(inodes()).toEqual(before);
   });
 
-  test.each(['disk', 'database', 'WAL'] as const)(
+  test.each(['disk', 'database'] as const)(
     'a member that is upgraded while it recovers its %s completes the recovery',
     (lost) => expectRecovery(cluster, LOSSES[lost], previous, quorateCommand()),
   );
@@ -156,28 +176,11 @@ describe.skipIf(missing !== undefined)('three members of the previous release', 
     (lost) => expectRecovery(cluster, LOSSES[lost], quorateCommand(), previous),
   );
 
-  // This version replaces a WAL only while its peers offer theirs. So they run, but elect no leader to end the repair.
+  test('a member that is upgraded while it recovers its WAL completes the recovery', () =>
+    expectWalRecovery(cluster, previous, quorateCommand()));
+
   test('a member that is rolled back while it recovers its WAL completes the recovery', () =>
-    underWrites(cluster, async () => {
-      const [{ server }] = (await cluster.followers()) as [ClusterMember];
-      const all = cluster.members.map((member) => member.server);
-      const peers = all.filter((each) => each !== server);
-      await Promise.all(all.map((each) => each.kill()));
-      LOSSES.WAL.cause(server.dataDir);
-      const leaderless = ['--election-timeout=50000', '--initial-election-tick-advance=false'];
-      // All are killed before they are ready.
-      const begun = Promise.allSettled([
-        server.replaceWith(quorateCommand()),
-        ...peers.map((each) => each.restart(leaderless)),
-      ]);
-      const isReplaced = (): boolean => walFiles(server.dataDir).some((path) => statSync(path).size > 100);
-      await expect.poll(() => isRejoining(server.dataDir) && isReplaced(), SOON).toBe(true);
-      await Promise.all(all.map((each) => each.kill()));
-      await begun;
-      expect(isRejoining(server.dataDir)).toBe(true);
-      await Promise.all([server.replaceWith(previous), ...peers.map((each) => each.restart())]);
-      await expect.poll(() => isRejoining(server.dataDir), SOON).toBe(false);
-    }));
+    expectWalRecovery(cluster, quorateCommand(), previous));
 });
 
 test.skipIf(olderMissing !== undefined)(
