@@ -11,12 +11,11 @@ const COLOUR = { quorate: '#2a9d8f', etcd: '#9aa5b1', text: '#1f2328', note: '#5
 /** In pixels. */
 const LAYOUT = { width: 720, margin: 16, rowHeight: 52, barsX: 300, barWidth: 270, barHeight: 16 } as const;
 
-export function headlineRows(runs: readonly Results[], { lists, etcdAhead }: Headlines): Measured[] {
-  const list = lists.find(([first]) => first !== undefined && find(runs, first) !== undefined) ?? [];
-  const loss = etcdAhead.flatMap((selection) => find(runs, selection) ?? []).find((one) => winnerOf(one) === 'etcd');
+export function headlineRows(runs: readonly Results[], { rows, etcdAhead }: Headlines): Measured[] {
+  const loss = etcdAhead.map((selection) => find(runs, selection)).find((one) => winnerOf(one) === 'etcd');
   if (loss === undefined)
     throw new Error('the README needs a row in which etcd is ahead: update bench/report/selection.ts');
-  return [...list.flatMap((selection) => find(runs, selection) ?? []), loss];
+  return [...rows.map((selection) => find(runs, selection)), loss];
 }
 
 /** Followed by a paragraph that names its sources. */

@@ -12,7 +12,7 @@ export interface Measured {
 
 /** One table per machine, because absolute figures from different machines are not comparable. */
 export function summaryTables(runs: readonly Results[], selections: readonly Selection[]): string {
-  const shown = selections.flatMap((selection) => find(runs, selection) ?? []);
+  const shown = selections.map((selection) => find(runs, selection));
   const byMachine = Map.groupBy(shown, ({ run }) => machinesOf([run]));
   return [...byMachine].flatMap(([machine, rows]) => [`### ${machine}`, ...summaryOf(rows)]).join('\n\n');
 }
@@ -43,14 +43,13 @@ function environment(runs: readonly Results[]): string {
 }
 
 /** The last published result. */
-export function find(runs: readonly Results[], selection: Selection): Measured | undefined {
+export function find(runs: readonly Results[], selection: Selection): Measured {
   const { isTls = false } = selection;
   for (const run of runs) {
     if ((run.tls === true) !== isTls) continue;
     const row = run.rows.find((each) => each.case === selection.case && each.name === selection.name);
     if (row !== undefined) return { selection, run, row };
   }
-  if (selection.isOptional === true) return undefined;
   throw new Error(
     `bench/published.json has no ${isTls ? 'TLS' : 'plaintext'} result "${selection.name}" for case ${selection.case}: ` +
       'publish a run of that case, or update bench/report/selection.ts',

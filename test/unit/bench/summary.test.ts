@@ -66,13 +66,6 @@ test('a missing TLS result is an error, and is not replaced by the plaintext one
   expect(() => summaryTables(RUNS.slice(1), [{ ...PUT, isTls: true }])).toThrow('no TLS result "rate" for case put');
 });
 
-test('an optional row appears once it is published', () => {
-  const optional = { case: 'new', name: 'rate', label: 'news', isOptional: true };
-  expect(summaryTables(RUNS, [optional, PUT])).toBe(summaryTables(RUNS, [PUT]));
-  const runs = withRun(RUNS, run('CPU A', 'ddd', false, [row('new', 400, 200)]));
-  expect(summaryTables(runs, [optional, PUT])).toContain('| news | 400/s | 200/s | 2.00 | 1 |\n| puts |');
-});
-
 test('a single round is marked, and gives no ratio near 1', () => {
   const shown = (etcd: number) =>
     summaryTables([{ ...run('CPU A', 'a', false, [row('put', 100, etcd)]), rounds: 1 }], [PUT]);
@@ -94,17 +87,16 @@ test('overlapping rounds are a tie, and failed requests replace the latency rati
 
 test('the headlines end with a row in which etcd is ahead, and their chart has the same figures', () => {
   const loss = { ...PUT, label: 'puts <TLS>', isTls: true };
-  const rows = headlineRows(RUNS, { lists: [[PUT]], etcdAhead: [RANGE, loss] });
+  const rows = headlineRows(RUNS, { rows: [PUT], etcdAhead: [RANGE, loss] });
   expect(headlineTable(rows)).toContain('| puts | **3,000/s** | 1,000/s |\n| puts <TLS> | 100/s | **200/s** |\n\n');
   expect(headlineChart(rows)).toMatch(/>puts &lt;TLS><.*width="135".*>quorate 100\/s<.*width="270".*>etcd 200\/s</s);
-  expect(() => headlineRows(RUNS, { lists: [[PUT]], etcdAhead: [RANGE] })).toThrow('a row in which etcd is ahead');
+  expect(() => headlineRows(RUNS, { rows: [PUT], etcdAhead: [RANGE] })).toThrow('a row in which etcd is ahead');
 });
 
-test("the README's table has at most six rows, led by the shape of production once that is published", () => {
-  const production = run('CPU A', 'ddd', false, [{ ...row('production-3-members', 400, 200), name: 'capacity' }]);
-  const [first] = headlineRows(withRun(readPublished(), production), HEADLINES);
-  expect(first?.run.commit).toBe('ddd');
-  for (const list of HEADLINES.lists) expect(list.length + 1).toBeLessThanOrEqual(6);
+test("the README's table has at most six rows, led by the shape of production", () => {
+  const rows = headlineRows(readPublished(), HEADLINES);
+  expect(rows[0]?.row.case).toBe('production-3-members');
+  expect(rows.length).toBeLessThanOrEqual(6);
 });
 
 const REDUCED = { ...row('put', 400, 200), conditions: '100 pods' };
