@@ -78,8 +78,9 @@ test('doctor reports a bucket that damages objects, and one that omits them from
 
   proxy.handler = async ({ url, forward }) => {
     const response = await forward();
-    if (!url.includes('list-type')) return response;
-    return { ...response, body: response.body.toString().replace(/<Contents>.*<\/Contents>/s, '') };
+    // The writer also lists versions, if the server supports that.
+    if (!/list-type|versions/.test(url)) return response;
+    return { ...response, body: response.body.toString().replaceAll(/<(Contents|Version)>.*?<\/\1>/gs, '') };
   };
   await client.put({ key: 'b', value: '' });
   clock.set(240_000);
