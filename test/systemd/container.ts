@@ -6,7 +6,9 @@ import { basename, join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { until } from '../support/until.ts';
 
-export const SYSTEMD_ROOT: string | undefined = process.env['QUORATE_SYSTEMD_ROOT'];
+/** undefined outside run.sh, even if the user has named a root: the containers need its namespaces. */
+export const SYSTEMD_ROOT: string | undefined =
+  process.env['QUORATE_SYSTEMD_TESTS'] === 'yes' ? process.env['QUORATE_SYSTEMD_ROOT'] : undefined;
 const BOOT_TIMEOUT_MS = 180_000;
 /** With --keep-unit, a container takes over the control group of its process, so each needs its own. */
 const HIERARCHIES = existsSync('/sys/fs/cgroup/cgroup.controllers')
