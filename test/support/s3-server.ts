@@ -41,9 +41,13 @@ export function newS3Url(port: number): string {
   return `s3://${BUCKET}/place-${places++}?endpoint=http://127.0.0.1:${port}`;
 }
 
-export async function startS3(): Promise<S3Server> {
+export function startS3(): Promise<S3Server> {
   const program = process.env['VERSITYGW'];
-  if (program !== undefined) return startVersitygw(program);
+  return program === undefined ? startMockS3() : startVersitygw(program);
+}
+
+/** Accepts any credentials. */
+export async function startMockS3(): Promise<S3Server> {
   // fauxqs's own start function would listen on all addresses.
   const app = buildApp({ logger: false });
   const address = await app.listen({ host: '127.0.0.1', port: 0 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { workDirectory } from '../integration/cluster-commands/folder-machine.ts';
 import { parseSteps } from '../support/migration-guide.ts';
-import { newS3Url, startS3 } from '../support/s3-server.ts';
+import { newS3Url, startMockS3 } from '../support/s3-server.ts';
 import { TlsWriter } from '../support/tls-writer.ts';
 import { Container, SYSTEMD_ROOT } from './container.ts';
 import { NEXT_VERSION, packNextRelease } from './next-release.ts';
@@ -135,7 +135,7 @@ describe.skipIf(SYSTEMD_ROOT === undefined)('on real systemd', { timeout: 3_600_
   });
 
   test("S3 credentials reach the unit, and a backup that the service's user cannot write is refused", async () => {
-    const s3 = await startS3();
+    const s3 = await startMockS3();
     onTestFinished(() => s3.stop());
     const q1 = await newMachine(workDirectory(), 'q1');
     const init = 'quorate init --address 127.0.0.1 --backup-to';

@@ -14,7 +14,10 @@ describeTargets('HTTP endpoints', (target) => {
     expect(response.headers['content-type']).toMatch(/^application\/json/);
     const minor = target().version.replace(/\.\d+$/, '.0');
     const versions = { etcdserver: target().version, etcdcluster: minor };
-    expect(JSON.parse(response.body)).toEqual(target().atLeast('3.6') ? { ...versions, storage: minor } : versions);
+    // etcd sets its storage version in the background, some seconds after it begins to serve.
+    await expect
+      .poll(async (): Promise<unknown> => JSON.parse((await get('/version')).body), { timeout: 20_000 })
+      .toEqual(target().atLeast('3.6') ? { ...versions, storage: minor } : versions);
     expect((await get('/version', 'POST')).status).toBe(405);
   });
 
