@@ -30,8 +30,8 @@ afterEach(async () => {
   for (const directory of directories.splice(0)) rmSync(directory, { recursive: true });
 });
 
-async function start(kinds: readonly ServerKind[]): Promise<ClusterMember> {
-  cluster = await TestCluster.start(kinds, FLAGS, OPTIONS);
+async function start(kinds: readonly ServerKind[], flags: readonly string[] = []): Promise<ClusterMember> {
+  cluster = await TestCluster.start(kinds, [...FLAGS, ...flags], OPTIONS);
   clusters.push(cluster);
   return cluster.members[0] as ClusterMember;
 }
@@ -299,7 +299,8 @@ describe('a follower restarted on an older copy of its disk detects the rollback
   });
 
   test('in a cluster of two', async () => {
-    await start(['quorate', 'quorate']);
+    // The leader must outlast the restart without a quorum: once it steps down, it forgets what the follower had.
+    await start(['quorate', 'quorate'], ['--election-timeout=5000']);
     const [follower] = await cluster.followers();
     await expectRecoveryFromRollback(follower as ClusterMember, await cluster.leader());
   });
