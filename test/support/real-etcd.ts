@@ -1,13 +1,14 @@
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { currentFlags } from './etcd-flags.ts';
 import { type Command, type ServerOptions, ServerProcess } from './server-process.ts';
 
 const REPO = join(dirname(fileURLToPath(import.meta.url)), '../..');
 /** Where scripts/fetch-etcd.sh puts etcd 3.5. */
-export const FETCHED_ETCD_DIR: string = join(REPO, '.cache/etcd/usr/bin');
+const FETCHED_ETCD_DIR = join(REPO, '.cache/etcd/usr/bin');
 
 export type EtcdTool = 'etcd' | 'etcdctl' | 'etcdutl';
 
@@ -45,6 +46,13 @@ export const NO_ETCD = 'no real etcd on this machine: run scripts/fetch-etcd.sh,
 
 export function etcdCommand(): Command {
   return { kind: 'etcd', file: etcdToolPath('etcd'), args: [] };
+}
+
+/** etcd 3.5, whatever ETCD_BIN_DIR holds. `npm test` does not fetch it if that variable is set, so this may download it. */
+export async function fetchEtcd35(): Promise<Command> {
+  const env = { ...process.env, ETCD_BIN_DIR: '' };
+  await promisify(execFile)('bash', [join(REPO, 'scripts/fetch-etcd.sh')], { env });
+  return { kind: 'etcd', file: join(FETCHED_ETCD_DIR, 'etcd'), args: [] };
 }
 
 export function startEtcd(options: ServerOptions = {}): Promise<ServerProcess> {

@@ -1,7 +1,6 @@
 /** `quorate doctor` on clusters of several members. */
 import { spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, test, vi, type TestContext } from 'vitest';
 import { QUORATE_VERSION } from '#adapters/config/version.ts';
 import { alterDatabase } from '../../support/altered-database.ts';
@@ -10,7 +9,7 @@ import { databasePath } from '../../support/file-damage.ts';
 import { startFilled, THREE, terminate } from '../../support/filled-cluster.ts';
 import { freePort } from '../../support/free-port.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
-import { etcdBinDir, etcdIsAtLeast, etcdToolPath, FETCHED_ETCD_DIR, NO_ETCD } from '../../support/real-etcd.ts';
+import { etcdBinDir, etcdIsAtLeast, etcdToolPath, fetchEtcd35, NO_ETCD } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
 import { BackupDestination } from '../backup/backup-destination.ts';
@@ -164,10 +163,9 @@ describe('doctor', { concurrent: true }, () => {
 
   test('reports etcd members that are two minor versions apart', async ({ skip, onTestFinished }) => {
     if (etcdBinDir() === undefined || !etcdIsAtLeast('3.7')) skip('needs etcd 3.7 or later in ETCD_BIN_DIR');
+    const etcd35 = await fetchEtcd35().catch((error) => skip(`needs etcd 3.5 too: ${String(error)}`));
     // etcd 3.5 runs in place of the quorate member.
-    const cluster = await TestCluster.start(['quorate', 'etcd'], [], {
-      quorate: { kind: 'etcd', file: join(FETCHED_ETCD_DIR, 'etcd'), args: [] },
-    });
+    const cluster = await TestCluster.start(['quorate', 'etcd'], [], { quorate: etcd35 });
     onTestFinished(() => cluster.stop());
     const [m1, m2] = cluster.members as Three;
     const { versions } = await examine(m1.server, `--endpoints=${m2.server.clientUrl}`);
