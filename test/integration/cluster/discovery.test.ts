@@ -302,7 +302,13 @@ describe('discovery through a v3 discovery service', () => {
       `--cert-file=${own.certFile}`,
       `--key-file=${own.keyFile}`,
     ]);
-    const discovery = [...flagsFor(server.endpoint), `--discovery-cacert=${authority.caFile}`, '--discovery-user=root'];
+    const discovery = [
+      ...flagsFor(server.endpoint),
+      `--discovery-cacert=${authority.caFile}`,
+      '--discovery-user=root',
+      // This also limits the login, whose bcrypt can outlast the default of 2 s on a busy machine.
+      '--discovery-dial-timeout=20s',
+    ];
     const [member] = await initialMembers(['quorate'], discovery);
     if (member === undefined) throw new Error('no member');
     const ports = [
@@ -315,7 +321,7 @@ describe('discovery through a v3 discovery service', () => {
       ...ports,
       '--discovery-password=wrong',
     ]);
-    expect(wrong.out).toContain('authentication failed, invalid user ID or password');
+    expect(wrong.out, wrong.out).toContain('authentication failed, invalid user ID or password');
     expect(wrong.out).not.toContain('--discovery-password=wrong');
     const servers = await startAll([{ ...member, flags: [...member.flags, '--discovery-password=secret'] }]);
     await expectOneCluster(servers, [member.url]);
