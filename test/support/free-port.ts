@@ -30,7 +30,7 @@ export function freePorts(count: number): Promise<number> {
 
 async function take(count: number): Promise<number> {
   if (count >= BLOCK_PORTS) throw new Error(`a block has fewer than ${count} ports`);
-  for (let found = 0; found < count; ) {
+  for (let found = 0; found < count;) {
     if (unused.from === unused.end) [unused, found] = [await claimBlock(), 0];
     const probe = await listen(unused.from++);
     if (probe !== undefined) await new Promise((resolve) => probe.close(resolve));
