@@ -5,6 +5,7 @@ import { longRank } from './test/suites.ts';
 import { LongestFirst } from './test/support/longest-first.ts';
 import { RetriedTests } from './test/support/retried-tests.ts';
 import { TallyReporter } from './test/support/test-tally.ts';
+import { WAIT_MS } from './test/support/until.ts';
 
 const ALL = 'test/**/*.test.ts';
 const UNIT = 'test/unit/**/*.test.ts';
@@ -26,6 +27,7 @@ export default defineConfig({
     // Only a guard against hangs. A test that must be fast asserts that itself.
     testTimeout: 90_000,
     hookTimeout: 120_000,
+    expect: { poll: { timeout: WAIT_MS } },
     pool: 'forks',
     reporters: [process.env['TEST_REPORTER'] ?? 'default', new RetriedTests(), new TallyReporter()],
     // More workers than cores, because many tests wait for processes and timers.

@@ -1,5 +1,6 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { etcdIsAtLeast, etcdToolPath } from './real-etcd.ts';
+import { WAIT_MS } from './until.ts';
 
 export interface ToolResult {
   readonly code: number | null;
@@ -61,7 +62,7 @@ export class RunningTool {
   }
 
   /** Resolves when stdout has at least `lines` lines. */
-  async untilLines(lines: number, timeoutMs = 10_000): Promise<string[]> {
+  async untilLines(lines: number, timeoutMs = WAIT_MS): Promise<string[]> {
     const deadline = Date.now() + timeoutMs;
     while (this.#stdout.split('\n').length - 1 < lines) {
       if (Date.now() > deadline || this.child.exitCode !== null) {

@@ -56,3 +56,10 @@ export class ManualClock implements Clock {
     this.nowMs = Math.max(this.nowMs, untilMs);
   }
 }
+
+/** A manual clock for code on real sockets: only timers wait for advance(). */
+export class ManualTimers extends ManualClock {
+  override soon(run: () => void): void {
+    setImmediate(run);
+  }
+}

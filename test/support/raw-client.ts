@@ -2,6 +2,7 @@ import * as grpc from '@grpc/grpc-js';
 import type * as api from './api-messages.ts';
 import { decode, encode, type MethodShape, methodShape, type Plain } from './proto-codec.ts';
 import { StreamInbox } from './stream-inbox.ts';
+import { WAIT_MS } from './until.ts';
 
 /** A gRPC status other than OK, exactly as received. */
 export class RpcError extends Error {
@@ -91,7 +92,7 @@ export class RawClient {
   }
 
   /** Waits until the connection is up. */
-  async ready(timeoutMs = 5_000): Promise<void> {
+  async ready(timeoutMs = WAIT_MS): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       this.#client.waitForReady(Date.now() + timeoutMs, (error) => (error ? reject(error) : resolve()));
     });

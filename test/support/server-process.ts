@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { type MemberConfig, MemberProcess, withoutEtcdVariables } from '../../scripts/cluster/member-process.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { freePort } from './free-port.ts';
+import { WAIT_MS } from './until.ts';
 
 export type ServerKind = 'etcd' | 'quorate';
 
@@ -102,7 +103,7 @@ export class ServerProcess {
   async restart(more: readonly string[] = []): Promise<void> {
     if (this.running) throw new Error(`${this.kind} is still running`);
     const { kind, name, dataDir, clientUrl } = this;
-    const { member, flags = [], env, logPath, readyTimeoutMs = 20_000 } = this.#options;
+    const { member, flags = [], env, logPath, readyTimeoutMs = 2 * WAIT_MS } = this.#options;
     let isReady = false;
     const launched = new MemberProcess(
       { name, dataDir, clientUrl, peerUrl: `http://127.0.0.1:${this.peerPort}`, ...member },

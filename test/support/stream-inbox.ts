@@ -1,3 +1,5 @@
+import { WAIT_MS } from './until.ts';
+
 /** Queues the messages of one stream, so that a test can await them with a timeout. */
 export class StreamInbox<T> {
   readonly #messages: T[] = [];
@@ -25,7 +27,7 @@ export class StreamInbox<T> {
   }
 
   /** The next message; throws the stream's error when it has ended, or after `timeoutMs` without one. */
-  async next(timeoutMs = 5_000): Promise<T> {
+  async next(timeoutMs = WAIT_MS): Promise<T> {
     await this.#until(() => this.#messages.length > 0 || this.#end !== undefined, timeoutMs);
     const message = this.#messages.shift();
     if (message !== undefined) return message;
@@ -34,7 +36,7 @@ export class StreamInbox<T> {
   }
 
   /** Resolves with the stream's error, or undefined for OK, once it has ended and all its messages were taken. */
-  async end(timeoutMs = 5_000): Promise<Error | undefined> {
+  async end(timeoutMs = WAIT_MS): Promise<Error | undefined> {
     await this.#until(() => this.#end !== undefined, timeoutMs);
     if (!this.#end) throw new Error(`the stream did not end within ${timeoutMs} ms`);
     if (this.#messages.length > 0) throw new Error(`the stream ended with untaken messages: ${show(this.#messages)}`);
@@ -49,7 +51,7 @@ export class StreamInbox<T> {
   }
 
   /** Everything until the stream ends with OK. */
-  async drain(timeoutMs = 10_000): Promise<T[]> {
+  async drain(timeoutMs = WAIT_MS): Promise<T[]> {
     await this.#until(() => this.#end !== undefined, timeoutMs);
     if (!this.#end) throw new Error(`the stream did not end within ${timeoutMs} ms`);
     if (this.#end.error) throw this.#end.error;

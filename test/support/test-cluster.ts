@@ -9,6 +9,7 @@ import { startQuorate } from './quorate-process.ts';
 import { RawClient } from './raw-client.ts';
 import { startEtcd } from './real-etcd.ts';
 import type { Command, ServerKind, ServerProcess } from './server-process.ts';
+import { until } from './until.ts';
 import { text } from './values.ts';
 
 export interface ClusterMember {
@@ -46,7 +47,6 @@ export interface ClusterOptions {
 
 /** A cluster of quorate and etcd processes on loopback. */
 export class TestCluster extends Cluster<ClusterMember> {
-  protected override readonly leaderTimeoutMs = 15_000;
   readonly members: ClusterMember[] = [];
   readonly #flags: readonly string[];
   readonly #options: ClusterOptions;
@@ -139,6 +139,15 @@ export class TestCluster extends Cluster<ClusterMember> {
     return { id, leader: (await client.status({ timeoutMs: 1000 })).leader };
   }
 
+  /** Makes `member` the leader. Raft abandons a transfer after one election timeout, so it may take several. */
+  async moveLeader(member: ClusterMember): Promise<void> {
+    await until(`${member.name} leads`, async () => {
+      const leader = await this.leader();
+      if (leader !== member) await leader.client.moveLeader(member.id);
+      return leader === member;
+    });
+  }
+
   /** HashKV of every running member at one revision that all have. */
   async hashes(): Promise<number[]> {
     const revisions = await Promise.all(
@@ -189,12 +198,10 @@ export class TestCluster extends Cluster<ClusterMember> {
 }
 
 async function atRevision(client: RawClient, revision: bigint): Promise<void> {
-  for (let tries = 0; tries < 200; tries++) {
+  await until(`a member at revision ${revision}`, async () => {
     const { header } = await client.range({ key: 'any', serializable: true });
-    if (header.revision >= revision) return;
-    await sleep(25);
-  }
-  throw new Error(`a member did not reach revision ${revision}`);
+    return header.revision >= revision;
+  });
 }
 
 /** Writes keys sequentially until stopped, and records which writes were acknowledged. */

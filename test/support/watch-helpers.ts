@@ -1,5 +1,6 @@
 import type { Event, WatchCreateRequest, WatchRequest, WatchResponse } from './api-messages.ts';
 import type { ApiStream, RawClient } from './raw-client.ts';
+import { WAIT_MS } from './until.ts';
 
 export type WatchStream = ApiStream<WatchRequest, WatchResponse>;
 
@@ -21,7 +22,7 @@ export async function addWatch(stream: WatchStream, request: WatchCreateRequest)
 }
 
 /** Takes responses until `count` events of any watch arrived; fails when more than that came with the last response. */
-export async function takeEvents(stream: WatchStream, count: number, timeoutMs = 5_000): Promise<Event[]> {
+export async function takeEvents(stream: WatchStream, count: number, timeoutMs = WAIT_MS): Promise<Event[]> {
   const events: Event[] = [];
   while (events.length < count) events.push(...(await stream.next(timeoutMs)).events);
   if (events.length !== count) throw new Error(`expected ${count} events, got ${events.length}`);

@@ -15,7 +15,7 @@ describeTargets(
         );
       };
       expect(await compacted()).toBe(false);
-      await expect.poll(compacted, { timeout: 10_000, interval: 100 }).toBe(true);
+      await expect.poll(compacted, { interval: 100 }).toBe(true);
       // Revisions within the retention period stay readable.
       const { revision } = (await client.put({ key: 'k', value: 'y' })).header;
       expect((await client.range({ key: 'k', revision: revision - 1n })).count).toBe(1n);

@@ -261,7 +261,7 @@ const LIMITS = [
   '--max-concurrent-streams=2',
   '--grpc-keepalive-min-time=1s',
   '--grpc-keepalive-interval=1s',
-  '--grpc-keepalive-timeout=1s',
+  '--grpc-keepalive-timeout=3s',
 ];
 
 describeTargets(
@@ -288,7 +288,7 @@ describeTargets(
 
     test.concurrent('that is idle is pinged, and closed if it does not acknowledge the ping', async () => {
       const client = await connect();
-      await vi.waitFor(() => client.find(({ type, flags }) => type === T.Ping && (flags & F.Ack) === 0), 20_000);
+      await client.find(({ type, flags }) => type === T.Ping && (flags & F.Ack) === 0);
       await until('the connection to close', () => Promise.resolve(client.isClosed));
       expect(goaways(client)).toEqual([]);
     });
@@ -314,9 +314,7 @@ describeTargets(
           client.send(PING);
           await sleep(20);
         }
-        const [goaway] = goaways(client);
-        expect(goaway?.payload.readUInt32BE(4)).toBe(E.EnhanceYourCalm);
-        expect(goaway?.payload.subarray(8).toString()).toBe('too_many_pings');
+        expect(await client.goaway()).toEqual([E.EnhanceYourCalm, 'too_many_pings']);
         stop();
         client.socket.destroy();
       });

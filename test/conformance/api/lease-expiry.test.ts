@@ -110,7 +110,7 @@ describeTargets('leases across a restart', (target) => {
     const long = await client.leaseGrant({ TTL: 300, ID: 31 });
     const short = await client.leaseGrant({ TTL: 3, ID: 32 });
     await client.put({ key: 'long', lease: long.ID });
-    await client.put({ key: 'short', lease: short.ID });
+    const { header } = await client.put({ key: 'short', lease: short.ID });
     await server.kill();
     const restartedMs = Date.now();
     await server.restart();
@@ -120,7 +120,7 @@ describeTargets('leases across a restart', (target) => {
       keys: [new Uint8Array(Buffer.from('long'))],
     });
     const watch = client.watch();
-    watch.send({ create_request: { key: 'short' } });
+    watch.send({ create_request: { key: 'short', start_revision: header.revision + 1n } });
     await watch.next();
     expect((await watch.next(END_WITHIN_MS)).events[0]?.type).toBe('DELETE');
     // The new leader resets every lease to its full TTL.

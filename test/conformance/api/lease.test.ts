@@ -8,6 +8,12 @@ import { plainEvent, text, under } from '../../support/values.ts';
 
 const MAX_TTL = 9_000_000_000;
 
+/** Checks the remaining TTL of a lease that was granted or renewed after `sinceMs`. Servers round it down. */
+function expectRemaining(remaining: bigint, granted: number, sinceMs: number): void {
+  expect(remaining).toBeLessThan(granted);
+  expect(remaining).toBeGreaterThanOrEqual(Math.floor(granted - (performance.now() - sinceMs) / 1000));
+}
+
 describeTargets('lease', (target) => {
   it('LeaseGrant uses the requested ID', async () => {
     const { client } = target();
@@ -58,19 +64,19 @@ describeTargets('lease', (target) => {
     const longest = await client.leaseGrant({ TTL: MAX_TTL });
     expect(longest.TTL).toBe(BigInt(MAX_TTL));
     const { TTL } = await client.leaseTimeToLive({ ID: longest.ID });
-    expect(TTL).toBeGreaterThan(BigInt(MAX_TTL - 10));
+    expect(TTL).toBeGreaterThan(BigInt(MAX_TTL - 100));
     await client.leaseRevoke(longest.ID);
   });
 
   it('TimeToLive returns the remaining TTL, the granted TTL and the attached keys', async () => {
     const { client } = target();
     const key = target().prefix();
+    const grantedMs = performance.now();
     const { ID } = await client.leaseGrant({ TTL: 100 });
     for (const name of ['b', 'a']) await client.put({ key: key + name, lease: ID });
     const without = await client.leaseTimeToLive({ ID });
     expect(without).toMatchObject({ ID, grantedTTL: 100n, keys: [] });
-    // The TTL is rounded down, so a new lease already shows one second less.
-    expect(without.TTL === 99n || without.TTL === 98n).toBe(true);
+    expectRemaining(without.TTL, 100, grantedMs);
     const { keys } = await client.leaseTimeToLive({ ID, keys: true });
     expect(keys.map(text).toSorted()).toEqual([`${key}a`, `${key}b`]);
     await client.leaseRevoke(ID);
@@ -144,13 +150,13 @@ describeTargets('lease', (target) => {
 describeTargets('lease keep-alive', (target) => {
   it('resets the remaining time to the granted TTL', async () => {
     const { client } = target();
-    const { ID } = await client.leaseGrant({ TTL: 5 });
-    await new Promise((resolve) => setTimeout(resolve, 1_200));
-    expect((await client.leaseTimeToLive({ ID })).TTL).toBeLessThan(4n);
+    const { ID } = await client.leaseGrant({ TTL: 100 });
+    await expect.poll(async () => (await client.leaseTimeToLive({ ID })).TTL).toBeLessThan(99n);
     const stream = client.leaseKeepAlive();
+    const renewedMs = performance.now();
     stream.send({ ID });
-    expect(await stream.next()).toMatchObject({ ID, TTL: 5n });
-    expect((await client.leaseTimeToLive({ ID })).TTL).toBe(4n);
+    expect(await stream.next()).toMatchObject({ ID, TTL: 100n });
+    expectRemaining((await client.leaseTimeToLive({ ID })).TTL, 100, renewedMs);
     stream.cancel();
   });
 

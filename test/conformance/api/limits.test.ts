@@ -2,6 +2,7 @@ import { connect } from 'node:http2';
 import { expect, it } from 'vitest';
 import { expectError, expectStatus, Status } from '../../support/expect-error.ts';
 import { describeTargets } from '../../support/target.ts';
+import { WAIT_MS } from '../../support/until.ts';
 import { text } from '../../support/values.ts';
 import { openWatch } from '../../support/watch-helpers.ts';
 
@@ -151,7 +152,7 @@ describeTargets('keep-alive enforcement', (target) => {
 
   it('closes a connection that pings too often with GOAWAY too_many_pings', async () => {
     const ENHANCE_YOUR_CALM = 11;
-    expect(await pingUntilGoaway(50, 5_000)).toEqual({ code: ENHANCE_YOUR_CALM, text: 'too_many_pings' });
+    expect(await pingUntilGoaway(50, WAIT_MS)).toEqual({ code: ENHANCE_YOUR_CALM, text: 'too_many_pings' });
   });
 
   it('sends no GOAWAY for a single ping on an idle connection', async () => {

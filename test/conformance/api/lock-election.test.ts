@@ -5,11 +5,15 @@ import { expectStatus, Status } from '../../support/expect-error.ts';
 import type { ApiStream } from '../../support/raw-client.ts';
 import { describeTargets } from '../../support/target.ts';
 import { keysOf, text, under } from '../../support/values.ts';
+import { openWatch, takeEvents } from '../../support/watch-helpers.ts';
 
 describeTargets('lock service', (target) => {
   const lock = (name: string, lease: bigint | number = 0): Promise<LockResponse> =>
     target().client.unary('v3lockpb.Lock', 'Lock', { name, lease });
   const unlock = (key: Uint8Array): Promise<HeaderOnly> => target().client.unary('v3lockpb.Lock', 'Unlock', { key });
+  const untilQueued = async (name: string, count: bigint): Promise<void> => {
+    await expect.poll(async () => (await target().client.range(under(name))).count).toBe(count);
+  };
 
   it('Lock creates the key <name>/<lease ID in hex>, and Unlock deletes it', async () => {
     const { client } = target();
@@ -40,9 +44,9 @@ describeTargets('lock service', (target) => {
       order.push('second');
       return key;
     });
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    await untilQueued(name, 2n);
     const third = lock(name).then(() => order.push('third'));
-    await new Promise((resolve) => setTimeout(resolve, 200));
+    await untilQueued(name, 3n);
     expect(order).toEqual([]);
     await unlock(first.key);
     await unlock(await second);
@@ -56,7 +60,7 @@ describeTargets('lock service', (target) => {
     const { ID } = await client.leaseGrant({ TTL: 60 });
     await lock(name, ID);
     const second = lock(name);
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    await untilQueued(name, 2n);
     await client.leaseRevoke(ID);
     expect(text((await second).key).startsWith(`${name}/`)).toBe(true);
   });
@@ -71,12 +75,14 @@ describeTargets('lock service', (target) => {
     const name = target().prefix();
     const first = await lock(name);
     const ended = expect.objectContaining({ code: expect.toBeOneOf([Status.DeadlineExceeded, Status.Canceled]) });
-    const impatient = client.unary('v3lockpb.Lock', 'Lock', { name }, { timeoutMs: 1000 });
+    const { stream } = await openWatch(client, under(name));
+    const impatient = client.unary('v3lockpb.Lock', 'Lock', { name }, { timeoutMs: 3000 });
     impatient.catch(() => {});
-    await expect.poll(async () => (await client.range(under(name))).count).toBe(2n);
+    await takeEvents(stream, 1);
     const second = lock(name);
     await expect(impatient).rejects.toEqual(ended);
-    await expect.poll(async () => (await client.range(under(name))).kvs.length, { timeout: 5000 }).toBe(2);
+    expect((await takeEvents(stream, 2)).map(({ type }) => type).sort()).toEqual(['DELETE', 'PUT']);
+    stream.cancel();
     await unlock(first.key);
     expect(keysOf(await client.range(under(name)))).toEqual([text((await second).key)]);
   });
@@ -89,7 +95,7 @@ describeTargets('lock service', (target) => {
     const waiting: ApiStream<never, LockResponse> = client.serverStream('v3lockpb.Lock', 'Lock', { name });
     await expect.poll(async () => (await client.range(under(name))).count).toBe(2n);
     waiting.cancel();
-    await expect.poll(async () => (await client.range(under(name))).count, { timeout: 5000 }).toBe(1n);
+    await expect.poll(async () => (await client.range(under(name))).count).toBe(1n);
   });
 
   it('fails a waiter whose lease is revoked with "session is expired" (etcd only after the unlock)', async () => {
@@ -182,11 +188,9 @@ describeTargets('election service', (target) => {
     const request = { name, lease: leases[1]?.ID ?? 0n, value: 'two' };
     // The code depends on whether the client or the server notices the deadline first.
     const ended = expect.objectContaining({ code: expect.toBeOneOf([Status.DeadlineExceeded, Status.Canceled]) });
-    const impatient = client.unary('v3electionpb.Election', 'Campaign', request, { timeoutMs: 300 });
+    const impatient = client.unary('v3electionpb.Election', 'Campaign', request, { timeoutMs: 2000 });
     await expect(impatient).rejects.toEqual(ended);
-    await expect
-      .poll(async () => keysOf(await client.range(under(name))), { timeout: 5000 })
-      .toEqual([text(first.leader.key)]);
+    await expect.poll(async () => keysOf(await client.range(under(name)))).toEqual([text(first.leader.key)]);
   });
 
   it('an observer that starts before any campaign sees the first leader and its proclamations', async () => {

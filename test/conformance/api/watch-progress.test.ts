@@ -23,29 +23,6 @@ describeTargets('watch progress request', (target) => {
     stream.cancel();
   });
 
-  it('gets one response for all watches of the stream', async () => {
-    const { client } = target();
-    const key = target().prefix();
-    const { stream } = await openWatch(client, { key });
-    for (let i = 0; i < 5; i++) await addWatch(stream, { key: `${key}${i}` });
-    stream.send(progress);
-    expect((await stream.next()).watch_id).toBe(-1n);
-    await stream.expectSilence(150);
-    stream.cancel();
-  });
-
-  it('gets no response on a stream without watches', async () => {
-    const stream = target().client.watch();
-    stream.send(progress);
-    await stream.expectSilence(250);
-    expect((await addWatch(stream, { key: 'k' })).watch_id).toBe(0n);
-    stream.send({ cancel_request: { watch_id: 0 } });
-    expect((await stream.next()).canceled).toBe(true);
-    stream.send(progress);
-    await stream.expectSilence(250);
-    stream.cancel();
-  });
-
   it("gets no response while a watch's start revision is in the future", async () => {
     const { client } = target();
     const key = target().prefix();
@@ -86,23 +63,60 @@ describeTargets('watch progress request', (target) => {
     stream.cancel();
   });
 
-  it('the response never overtakes an event at or below its revision', async () => {
+  // The remaining tests expect no exact revision, so they can overlap.
+  it.concurrent('gets one response for all watches of the stream', async () => {
+    const { client } = target();
+    const key = target().prefix();
+    const { stream } = await openWatch(client, { key });
+    for (let i = 0; i < 5; i++) await addWatch(stream, { key: `${key}${i}` });
+    stream.send(progress);
+    expect((await stream.next()).watch_id).toBe(-1n);
+    await stream.expectSilence(150);
+    stream.cancel();
+  });
+
+  it.concurrent('gets no response on a stream without watches', async () => {
+    const stream = target().client.watch();
+    stream.send(progress);
+    await stream.expectSilence(250);
+    expect((await addWatch(stream, { key: 'k' })).watch_id).toBe(0n);
+    stream.send({ cancel_request: { watch_id: 0 } });
+    expect((await stream.next()).canceled).toBe(true);
+    stream.send(progress);
+    await stream.expectSilence(250);
+    stream.cancel();
+  });
+
+  it.concurrent(
+    'gets a response, while the default interval of 10 minutes sends no periodic notification',
+    async () => {
+      const { stream } = await openWatch(target().client, { key: target().prefix(), progress_notify: true });
+      await stream.expectSilence(1_000);
+      await target().client.put({ key: 'x' });
+      stream.send(progress);
+      expect((await stream.next()).watch_id).toBe(-1n);
+      expect(await takeEvents(stream, 0)).toEqual([]);
+      stream.cancel();
+    },
+  );
+
+  it.concurrent('the response never overtakes an event at or below its revision', async () => {
     const { client } = target();
     const prefix = target().prefix();
     const { stream } = await openWatch(client, under(prefix));
     await addWatch(stream, under(`${prefix}1`));
-    let writing = true;
-    const asking = setInterval(() => stream.send(progress), 1);
     const writers = Array.from({ length: 4 }, async (_, w) => {
-      for (let i = 0; i < 250; i++) await client.put({ key: `${prefix}${w}`, value: `${i}` });
+      for (let i = 0; i < 250; i++) {
+        const put = client.put({ key: `${prefix}${w}`, value: `${i}` });
+        stream.send(progress);
+        await put;
+      }
     });
-    const written = Promise.all(writers).finally(() => {
-      writing = false;
-    });
+    const written = Promise.all(writers);
     let promised = 0n;
     let responses = 0;
     let events = 0;
-    while (writing || events < 1250) {
+    while (events < 1250) {
       const response = await stream.next();
       if (response.watch_id === -1n) {
         expect(response.header.revision).toBeGreaterThanOrEqual(promised);
@@ -114,7 +128,6 @@ describeTargets('watch progress request', (target) => {
         events++;
       }
     }
-    clearInterval(asking);
     await written;
     expect(events).toBe(1250);
     expect(responses).toBeGreaterThan(0);
@@ -133,7 +146,7 @@ describeTargets(
       await addWatch(stream, { key, watch_id: 5 });
       await addWatch(stream, { key, progress_notify: true, watch_id: 4 });
       for (let i = 0; i < 3; i++) {
-        expect(await stream.next(2_000)).toMatchObject({
+        expect(await stream.next()).toMatchObject({
           watch_id: 4n,
           created: false,
           canceled: false,
@@ -144,62 +157,53 @@ describeTargets(
       stream.cancel();
     });
 
-    it('is not sent to a watch whose start revision is in the future', async () => {
+    it.concurrent('is not sent to a watch whose start revision is in the future', async () => {
       const { client } = target();
       const key = target().prefix();
       const { revision } = (await client.put({ key })).header;
-      const { stream } = await openWatch(client, { key, progress_notify: true, start_revision: revision + 10n });
+      const { stream } = await openWatch(client, { key, progress_notify: true, start_revision: revision + 1_000_000n });
       await stream.expectSilence(500);
       stream.cancel();
     });
 
-    it('is sent in the pauses between bursts of writes, and never reports a revision ahead of undelivered events', async () => {
-      const { client } = target();
-      const prefix = target().prefix();
-      const { stream } = await openWatch(client, { ...under(prefix), progress_notify: true });
-      let promised = 0n;
-      let seen = 0;
-      let notices = 0;
-      const until = Date.now() + 1_000;
-      let sent = 0;
-      let writing = true;
-      const written = (async () => {
-        // No notification is due while events flow, so on a slow machine the first may be late.
-        while (Date.now() < until || (notices === 0 && Date.now() < until + 15_000)) {
-          await client.put({ key: `${prefix}k`, value: `${sent}` });
-          sent++;
-          if (sent % 20 === 0) await new Promise((resolve) => setTimeout(resolve, 150));
+    it.concurrent(
+      'is sent in the pauses between bursts of writes, and never reports a revision ahead of undelivered events',
+      async () => {
+        const { client } = target();
+        const prefix = target().prefix();
+        const { stream } = await openWatch(client, { ...under(prefix), progress_notify: true });
+        let promised = 0n;
+        let seen = 0;
+        let notices = 0;
+        const until = Date.now() + 1_000;
+        let sent = 0;
+        let writing = true;
+        const written = (async () => {
+          // No notification is due while events flow, so on a slow machine the first may be late.
+          while (Date.now() < until || (notices === 0 && Date.now() < until + 15_000)) {
+            await client.put({ key: `${prefix}k`, value: `${sent}` });
+            sent++;
+            if (sent % 20 === 0) await new Promise((resolve) => setTimeout(resolve, 150));
+          }
+          writing = false;
+        })();
+        while (writing || seen < sent) {
+          const response = await stream.next();
+          if (response.events.length === 0) {
+            promised = response.header.revision;
+            notices++;
+          }
+          for (const event of response.events) {
+            expect(event.kv.mod_revision).toBeGreaterThan(promised);
+            seen++;
+          }
         }
-        writing = false;
-      })();
-      while (writing || seen < sent) {
-        const response = await stream.next(3_000);
-        if (response.events.length === 0) {
-          promised = response.header.revision;
-          notices++;
-        }
-        for (const event of response.events) {
-          expect(event.kv.mod_revision).toBeGreaterThan(promised);
-          seen++;
-        }
-      }
-      await written;
-      expect(seen).toBe(sent);
-      expect(notices).toBeGreaterThan(0);
-      stream.cancel();
-    });
+        await written;
+        expect(seen).toBe(sent);
+        expect(notices).toBeGreaterThan(0);
+        stream.cancel();
+      },
+    );
   },
   { flags: ['--experimental-watch-progress-notify-interval=100ms'] },
 );
-
-describeTargets('watch with the default progress interval of 10 minutes', (target) => {
-  it('sends no periodic notification within a second, but responds to a progress request', async () => {
-    const { stream } = await openWatch(target().client, { key: target().prefix(), progress_notify: true });
-    await stream.expectSilence(1_000);
-    await target().client.put({ key: 'x' });
-    stream.send(progress);
-    expect((await stream.next()).watch_id).toBe(-1n);
-    expect(await takeEvents(stream, 0)).toEqual([]);
-    stream.cancel();
-  });
-});

@@ -52,12 +52,12 @@ describeTargets('the JSON gateway', (target) => {
     const lock = `{"name":"${base64(name)}"}`;
     expect((await post(target, '/v3/lock/lock', lock)).status).toBe(200);
     const waiting = begin(target, '/v3/lock/lock', lock);
-    await expect.poll(async () => (await client.range(under(name))).count, { timeout: 5000 }).toBe(2n);
+    await expect.poll(async () => (await client.range(under(name))).count).toBe(2n);
     waiting.destroy();
-    await expect.poll(async () => (await client.range(under(name))).count, { timeout: 5000 }).toBe(1n);
+    await expect.poll(async () => (await client.range(under(name))).count).toBe(1n);
     const late = await post(target, '/v3/lock/lock', lock, { 'Grpc-Timeout': '300m' });
     expect(late).toMatchObject({ status: 504, body: expect.stringContaining('context deadline exceeded') });
-    await expect.poll(async () => (await client.range(under(name))).count, { timeout: 5000 }).toBe(1n);
+    await expect.poll(async () => (await client.range(under(name))).count).toBe(1n);
   });
 
   it('keeps a watch open after the request body ends, and cancels it when the client disconnects', async () => {
@@ -70,14 +70,14 @@ describeTargets('the JSON gateway', (target) => {
     const seen: string[] = [];
     const call = begin(target, '/v3/watch', `{"create_request":{"key":"${base64(key)}"}}`);
     call.on('response', (response) => response.on('data', (chunk: Buffer) => seen.push(chunk.toString())));
-    await expect.poll(() => seen.join(''), { timeout: 5000 }).toContain('"created":true');
+    await expect.poll(() => seen.join('')).toContain('"created":true');
     expect(await watchers()).toBe(before + 1);
     for (const value of ['1', '2']) {
       await target().client.put({ key, value });
-      await expect.poll(() => seen.join(''), { timeout: 5000 }).toContain(`"value":"${base64(value)}"`);
+      await expect.poll(() => seen.join('')).toContain(`"value":"${base64(value)}"`);
     }
     call.destroy();
-    await expect.poll(watchers, { timeout: 5000 }).toBe(before);
+    await expect.poll(watchers).toBe(before);
   });
 
   it('refuses a put above the request limit with 400 and one above the gRPC limit with 429, and keeps serving', async () => {

@@ -40,7 +40,7 @@ class Socket {
   }
 
   async next(): Promise<unknown> {
-    await expect.poll(() => this.#messages.length, { timeout: 10_000 }).toBeGreaterThan(0);
+    await expect.poll(() => this.#messages.length).toBeGreaterThan(0);
     return JSON.parse(this.#messages.shift() ?? '');
   }
 
@@ -77,7 +77,7 @@ describeTargets(
         /^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(
           (await http(`${target().server.clientUrl}/metrics`)).body,
         )?.[1];
-      await expect.poll(watchers, { timeout: 5000 }).toBe('0');
+      await expect.poll(watchers).toBe('0');
     });
 
     it('responds to a unary request and then closes the socket', async (context) => {

@@ -114,7 +114,7 @@ describeTargets('kubernetes objects', (target) => {
 
   it("the apiserver's health check, a read of a missing key, returns an empty range", async () => {
     const { client } = target();
-    const health = await client.range({ key: '/registry/health' }, { timeoutMs: 2_000 });
+    const health = await client.range({ key: '/registry/health' });
     expect(health).toMatchObject({ kvs: [], count: 0n });
   });
 

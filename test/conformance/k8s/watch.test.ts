@@ -79,7 +79,7 @@ describeTargets(
         const asking = setInterval(() => stream.send({ progress_request: {} }), PROGRESS_REQUEST_EVERY_MS);
         const follow = (async () => {
           while (!done || events < WRITERS * WRITES) {
-            const response = await stream.next(3_000).catch((error: unknown) => {
+            const response = await stream.next().catch((error: unknown) => {
               throw new Error(`the watch stalled after ${events} events`, { cause: error });
             });
             expect(response.canceled).toBe(false);
@@ -115,7 +115,7 @@ describeTargets(
         const list = await store().list(prefix, 10_000);
         await follow;
         while (fresh < list.revision) {
-          const response = await stream.next(3_000);
+          const response = await stream.next();
           if (isProgressNotify(response)) fresh = response.header.revision;
         }
         clearInterval(asking);

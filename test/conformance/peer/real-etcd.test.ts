@@ -2,7 +2,6 @@
  * A two-member cluster of etcd and quorate's Raft core and transport. Neither can commit without the other, so
  * everything that etcd serves has crossed the peer protocol in both directions.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { encodeInternalRaftRequest } from '#core/gen/raft-internal.ts';
@@ -12,20 +11,13 @@ import { etcdctl } from '../../support/etcdctl.ts';
 import { freePort } from '../../support/free-port.ts';
 import { NO_ETCD, etcdBinDir, startEtcd, etcdIsAtLeast, etcdSeries } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { until, WAIT_MS } from '../../support/until.ts';
 import { RaftMember } from './raft-member.ts';
 import { RecordingProxy } from './recording-proxy.ts';
 import { expectMessageStream, expectMsgAppStream } from './stream-bytes.ts';
 
 const available = etcdBinDir() !== undefined;
 if (!available) console.warn(`skipped: ${NO_ETCD}`);
-
-async function until(what: string, condition: () => boolean, timeoutMs = 15_000): Promise<void> {
-  const deadline = Date.now() + timeoutMs;
-  while (!condition()) {
-    if (Date.now() > deadline) throw new Error(`not within ${timeoutMs} ms: ${what}`);
-    await sleep(20);
-  }
-}
 
 describe.skipIf(!available)("a two-member cluster of etcd and quorate's Raft", () => {
   let etcd: ServerProcess;
@@ -190,7 +182,7 @@ describe.skipIf(!available)("a two-member cluster of etcd and quorate's Raft", (
   test("etcd responds to quorate's probes, which yields a round-trip time and a clock offset", async () => {
     await until('a probe succeeded', () => ours.transport.roundTrip(etcdId)?.isHealthy === true);
     const roundTrip = ours.transport.roundTrip(etcdId);
-    expect(roundTrip?.smoothedMs).toBeLessThan(1000);
-    expect(Math.abs(roundTrip?.clockAheadMs ?? Infinity)).toBeLessThan(1000);
+    expect(roundTrip?.smoothedMs).toBeLessThan(WAIT_MS);
+    expect(Math.abs(roundTrip?.clockAheadMs ?? Infinity)).toBeLessThan(WAIT_MS);
   });
 });

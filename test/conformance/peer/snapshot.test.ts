@@ -11,20 +11,13 @@ import { etcdctl } from '../../support/etcdctl.ts';
 import { freePort } from '../../support/free-port.ts';
 import { NO_ETCD, etcdBinDir, startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { until } from '../../support/until.ts';
 import { RaftMember } from './raft-member.ts';
 
 const available = etcdBinDir() !== undefined;
 if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
 const SHA256_BYTES = 32;
-
-async function until(what: string, condition: () => boolean, timeoutMs = 15_000): Promise<void> {
-  const deadline = Date.now() + timeoutMs;
-  while (!condition()) {
-    if (Date.now() > deadline) throw new Error(`not within ${timeoutMs} ms: ${what}`);
-    await sleep(20);
-  }
-}
 
 /** A node in the JSON dump of etcd's v2 store. */
 interface StoreNode {

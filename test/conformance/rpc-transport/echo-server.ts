@@ -37,6 +37,8 @@ export interface EchoServer {
   readonly drains: number[];
   /** Messages that /t.Echo/Paused has received. */
   readonly received: Uint8Array[];
+  /** Each function lets one call of /t.Echo/Slow respond. */
+  readonly slowCalls: (() => void)[];
   readonly member: { hasLeader: boolean; isLearner: boolean };
   readonly http: HttpState;
   stop(graceMs: number): Promise<void>;
@@ -48,10 +50,10 @@ export interface EchoServerOptions extends Partial<TransportOptions> {
   readonly hasHttp?: boolean;
 }
 
-type EchoState = Pick<EchoServer, 'cancelled' | 'contexts' | 'streams' | 'drains' | 'received'>;
+type EchoState = Pick<EchoServer, 'cancelled' | 'contexts' | 'streams' | 'drains' | 'received' | 'slowCalls'>;
 
 export async function startEchoServer(make: MakeTransport, options: EchoServerOptions = {}): Promise<EchoServer> {
-  const state: EchoState = { cancelled: [], contexts: [], streams: [], drains: [], received: [] };
+  const state: EchoState = { cancelled: [], contexts: [], streams: [], drains: [], received: [], slowCalls: [] };
   const logged: EchoServer['logged'] = [];
   const note = (message: string, fields?: Record<string, unknown>): void => void logged.push({ message, fields });
   const logger: Logger = { debug: note, info: note, warn: note, error: note };
@@ -98,7 +100,7 @@ function addUnary(registry: ServiceRegistry, state: EchoState): void {
     .unary('/t.Echo/Size', (_ctx, request) => Buffer.from(String(request.length)))
     .unary('/t.Echo/Learner', (_ctx, request) => request, { isServedByLearner: (request) => request[0] === 1 })
     .unary('/t.Echo/Slow', async (_ctx, request) => {
-      await new Promise((resolve) => setTimeout(resolve, 200));
+      await new Promise<void>((resolve) => state.slowCalls.push(resolve));
       return request;
     })
     .unary('/t.Echo/Fail', (_ctx, request) => {

@@ -1,13 +1,10 @@
 /** An HTTP/2 client that sends arbitrary frames. */
 
 import net from 'node:net';
-import { vi } from 'vitest';
 import { type Frame, PREFACE, F, T, frame, settings } from '../../support/h2-frames.ts';
+import { waitFor } from '../../support/wait-for.ts';
 
 export * from '../../support/h2-frames.ts';
-
-/** The timeout for frames that are due immediately, with a margin for a busy machine. */
-const WAIT_MS = 15_000;
 
 export class FrameClient {
   readonly socket: net.Socket;
@@ -41,25 +38,19 @@ export class FrameClient {
 
   /** Waits for the first matching frame. */
   async find(fits: (frame: Frame) => boolean): Promise<Frame> {
-    return vi.waitFor(
-      () => {
-        const found = this.frames.find(fits);
-        if (found === undefined) throw new Error(`no such frame; got ${JSON.stringify(this.frames.map(brief))}`);
-        return found;
-      },
-      { timeout: WAIT_MS, interval: 2 },
-    );
+    return waitFor(() => {
+      const found = this.frames.find(fits);
+      if (found === undefined) throw new Error(`no such frame; got ${JSON.stringify(this.frames.map(brief))}`);
+      return found;
+    }, 2);
   }
 
   /** Waits for the connection to close, and returns the error code and debug text of its GOAWAY. */
   async goaway(): Promise<[number, string]> {
     const { payload } = await this.find(({ type }) => type === T.Goaway);
-    await vi.waitFor(
-      () => {
-        if (!this.isClosed) throw new Error('the connection is still open');
-      },
-      { timeout: WAIT_MS, interval: 2 },
-    );
+    await waitFor(() => {
+      if (!this.isClosed) throw new Error('the connection is still open');
+    }, 2);
     return [payload.readUInt32BE(4), payload.subarray(8).toString()];
   }
 

@@ -15,6 +15,7 @@ import { BufferList, type TransportCall } from '#adapters/rpc/transport.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
 import { POOL, segmentsOf } from '../../support/blocks.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
+import { waitFor } from '../../support/wait-for.ts';
 import { responseOf, grpcFrame, openCall } from './raw-http2.ts';
 
 const WIDE = 2 ** 30;
@@ -48,7 +49,7 @@ async function startRig(isTls: boolean) {
   };
   /** Resolves with the calls once `count` are open. */
   const opened = async (count: number): Promise<TransportCall[]> => {
-    await vi.waitFor(() => expect(calls).toHaveLength(count), { timeout: 15_000, interval: 2 });
+    await waitFor(() => expect(calls).toHaveLength(count), 2);
     return calls.splice(0);
   };
   return { connect, opened, held };
@@ -90,7 +91,7 @@ describe.each([false, true])('a response buffer shared by several HTTP/2 streams
         ({ body, trailers }) => body.equals(response.body) && trailers !== undefined,
       );
       expect(whole.length, `${bytes} bytes`).toBe(streams.length);
-      await vi.waitFor(() => expect([response.blocksOut, held.total]).toEqual([0, 0]), { timeout: 15_000 });
+      await waitFor(() => expect([response.blocksOut, held.total]).toEqual([0, 0]));
     }
     expect(writeBlock.mock.calls.length).toBeGreaterThan(20);
     for (const session of sessions) session.destroy();
@@ -115,7 +116,7 @@ describe.each([false, true])('a response buffer shared by several HTTP/2 streams
     stream.on('error', () => {});
     const { body } = respondToAll(await opened(1), 500_000);
     session.settings({ initialWindowSize: body.length - 100 });
-    await vi.waitFor(() => expect(held.total).toBeLessThan(600_000), { timeout: 15_000 });
+    await waitFor(() => expect(held.total).toBeLessThan(600_000));
     await new Promise((resolve) => session.ping(resolve));
     expect(held.total).toBeGreaterThan(500_000);
     session.destroy();

@@ -1,9 +1,11 @@
 /** Clients that send slightly or entirely malformed frames must not harm the server or its other clients. */
 
 import { randomInt } from 'node:crypto';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
+import { WAIT_MS } from '../../support/until.ts';
+import { waitFor } from '../../support/wait-for.ts';
 import { EchoClient } from './echo-client.ts';
 import { startEchoServer } from './echo-server.ts';
 import {
@@ -134,12 +136,12 @@ it(
         client.send(bytes);
         if (random.below(5) === 0) await new Promise(setImmediate);
       }
-      const response = await good.unary('Now', Buffer.from(String(round)), { timeoutMs: 2000 });
+      const response = await good.unary('Now', Buffer.from(String(round)), { timeoutMs: WAIT_MS });
       expect({ round, response: String(response.messages[0]) }).toEqual({ round, response: String(round) });
       if (random.below(2) === 0) client.socket.destroy();
       else client.socket.end();
     }
-    await vi.waitFor(() => expect(server.transport.connections).toBe(1), { timeout: 5000 });
+    await waitFor(() => expect(server.transport.connections).toBe(1));
     expect(server.dispatcher.openStreams).toBe(0);
     expect(server.logged.filter(({ message: text }) => text === 'gRPC connection failed')).toEqual([]);
     good.close();

@@ -1,10 +1,11 @@
 /** How the HTTP/2 transport reports a connection's memory and progress to the memory budget. */
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
 import { BufferList, type TransportCall } from '#adapters/rpc/transport.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
 import { Refusals } from '#server/callers/refusals.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
+import { waitFor } from '../../support/wait-for.ts';
 import { startEchoServer } from './echo-server.ts';
 import { F, FrameClient, T, block, data, field, frame, headers } from './frame-client.ts';
 
@@ -28,7 +29,7 @@ async function connect(requestBytes = 0) {
   const send = async (...frames: Uint8Array[]): Promise<void> => {
     const count = calls.length + 1;
     client.send(Buffer.concat(frames));
-    await vi.waitFor(() => expect(calls).toHaveLength(count), { timeout: 15_000, interval: 2 });
+    await waitFor(() => expect(calls).toHaveLength(count), 2);
   };
   return { clock, held, calls, send, evictions: () => refusals.count('memory') };
 }

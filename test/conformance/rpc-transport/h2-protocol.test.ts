@@ -4,6 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
+import { ManualTimers } from '../../support/manual-clock.ts';
+import { WAIT_MS } from '../../support/until.ts';
+import { waitFor } from '../../support/wait-for.ts';
 import { startEchoServer, uint32s } from './echo-server.ts';
 import type { EchoServer, EchoServerOptions } from './echo-server.ts';
 import type { Frame } from './frame-client.ts';
@@ -169,7 +172,7 @@ describe('h2 transport at frame level', () => {
       const pings = [Buffer.of(2, 4, 16, 16, 9, 14, 7, 7), Buffer.alloc(8)];
       client.send(Buffer.concat(pings.map((ping) => frame(T.Ping, 0, 0, ping))));
       const acknowledged = () => client.frames.filter(({ type }) => type === T.Ping).map(({ payload }) => payload);
-      await vi.waitFor(() => expect(acknowledged()).toEqual(pings.toReversed()), 10_000);
+      await waitFor(() => expect(acknowledged()).toEqual(pings.toReversed()));
     });
   });
 
@@ -296,11 +299,10 @@ describe('h2 transport at frame level', () => {
       client.send(headers(1, block('/t.Echo/Count')), data(1, message(uint32s(1, 100_000))));
       client.send(headers(3, block('/t.Echo/Count')), data(3, message(uint32s(1, 100_000))));
       await client.sync();
-      await sleep(20);
       const received = (): number => client.body(1).length + client.body(3).length;
-      expect(received()).toBe(65_535);
+      await waitFor(() => expect(received()).toBe(65_535));
       client.send(frame(T.WindowUpdate, 0, 0, uint32(60_000)));
-      await vi.waitFor(() => expect(received()).toBe(125_535));
+      await waitFor(() => expect(received()).toBe(125_535));
       expect(client.body(1).length).toBeGreaterThan(30_000);
       expect(client.body(3).length).toBeGreaterThan(30_000);
       client.send(frame(T.WindowUpdate, 0, 0, uint32(1_000_000)));
@@ -325,11 +327,11 @@ describe('h2 transport at frame level', () => {
     it('resets a stream that sends more than its window', async () => {
       const client = await connect();
       client.send(headers(1, block('/t.Echo/Paused')));
-      await vi.waitFor(() => expect(server.streams).toHaveLength(1));
+      await waitFor(() => expect(server.streams).toHaveLength(1));
       const big = message(Buffer.alloc(16_000));
       for (let i = 0; i < 70; i++) client.send(data(1, big, 0));
       expect(await client.rst(1)).toBe(E.FlowControl);
-      await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Paused']));
+      await waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Paused']));
     });
 
     it('replenishes the window for consumed data and for data on closed streams', async () => {
@@ -361,7 +363,7 @@ describe('h2 transport at frame level', () => {
       expect(await client.rst(5)).toBe(E.RefusedStream);
       client.send(frame(T.RstStream, 0, 1, uint32(E.Cancel)), headers(7), data(7));
       await client.end(7);
-      await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
+      await waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
     });
 
     it('get RST_STREAM(NO_ERROR) when the response ends before the request', async () => {
@@ -394,10 +396,12 @@ describe('h2 transport at frame level', () => {
       const client = await connect();
       client.send(headers(1, block('/t.Echo/Slow')), data(1));
       await client.sync();
-      const stopped = server.stop(5000);
+      const stopped = server.stop(WAIT_MS);
       const goaway = await client.find(({ type }) => type === T.Goaway);
       expect([goaway.payload.readUInt32BE(0), goaway.payload.readUInt32BE(4)]).toEqual([1, E.NoError]);
       client.send(headers(3), data(3), frame(T.WindowUpdate, 0, 3, uint32(1)), frame(T.RstStream, 0, 3, uint32(8)));
+      await client.sync();
+      server.slowCalls[0]?.();
       await client.end(1);
       expect(client.body(1)).toEqual(message('hi'));
       await stopped;
@@ -408,30 +412,41 @@ describe('h2 transport at frame level', () => {
   describe('keepalive', () => {
     const isPing = ({ type, flags }: Frame): boolean => type === T.Ping && flags === 0;
 
-    it('pings an idle client, and closes the connection if it does not respond', async () => {
-      await restart({ keepaliveIntervalMs: 80, keepaliveTimeoutMs: 60 });
+    async function connectWithClock(): Promise<{ client: FrameClient; clock: ManualTimers }> {
+      const clock = new ManualTimers();
+      await restart({ clock, keepaliveIntervalMs: 100, keepaliveTimeoutMs: 300, keepaliveMinTimeMs: 0 });
       const client = await connect();
-      const startedMs = performance.now();
       client.send(headers(1, block('/t.Echo/Hold')), data(1));
+      await client.sync();
+      return { client, clock };
+    }
+
+    it('pings an idle client, and closes the connection if it does not respond', async () => {
+      const { client, clock } = await connectWithClock();
+      clock.advance(99);
+      await client.sync();
+      expect(client.frames.filter(isPing)).toEqual([]);
+      clock.advance(100 + 299);
       await client.find(isPing);
-      expect(performance.now() - startedMs).toBeGreaterThan(70);
-      await vi.waitFor(() => expect(client.isClosed).toBe(true));
-      expect(performance.now() - startedMs).toBeGreaterThan(130);
-      await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
+      expect(server.cancelled).toEqual([]);
+      clock.advance(1);
+      await waitFor(() => expect(client.isClosed).toBe(true));
+      await waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
     });
 
-    it('keeps a client that acknowledges pings or sends any other frame', async () => {
-      await restart({ keepaliveIntervalMs: 100, keepaliveTimeoutMs: 300, keepaliveMinTimeMs: 0 });
-      const client = await connect();
+    it.each<[string, (ping: Frame) => Uint8Array]>([
+      ['acknowledges pings', ({ payload }) => frame(T.Ping, F.Ack, 0, payload)],
+      ['sends any other frame', () => frame(T.WindowUpdate, 0, 0, uint32(1))],
+    ])('keeps a client that %s', async (_, respond) => {
+      const { client, clock } = await connectWithClock();
       for (let i = 0; i < 4; i++) {
+        clock.advance(100 + 299);
         const ping = await client.find(isPing);
         client.frames.splice(client.frames.indexOf(ping), 1);
-        client.send(frame(T.Ping, F.Ack, 0, ping.payload));
-      }
-      // For longer than the interval plus the timeout, the client sends frames but acknowledges no ping.
-      for (const startedMs = performance.now(); performance.now() - startedMs < 1000;) {
-        client.send(frame(T.WindowUpdate, 0, 0, uint32(1)));
-        await sleep(10);
+        // A PING round trip would itself keep the connection open. The server reads the clock when bytes arrive.
+        const read = vi.spyOn(clock, 'monotonicMs').mockClear();
+        client.send(respond(ping));
+        await waitFor(() => expect(read).toHaveBeenCalled());
       }
       expect(client.isClosed).toBe(false);
     });
@@ -571,12 +586,12 @@ describe('h2 transport at frame level', () => {
       );
       client.socket.pause();
       client.send(headers(1, block('/t.Echo/Stall')), data(1));
-      await vi.waitFor(() => expect(server.streams).toHaveLength(1));
+      await waitFor(() => expect(server.streams).toHaveLength(1));
       for (let i = 0; i < 200; i++) server.streams[0]?.send(Buffer.alloc(100_000));
       await sleep(50);
       expect(server.streams[0]?.backlogBytes).toBeGreaterThan(10_000_000);
       client.socket.resume();
-      await vi.waitFor(() => expect(client.bodyBytes(1)).toBe(200 * 100_005 + 7), { timeout: 25_000 });
+      await waitFor(() => expect(client.bodyBytes(1)).toBe(200 * 100_005 + 7));
       expect(server.streams[0]?.backlogBytes).toBe(0);
     });
   });

@@ -4,6 +4,7 @@ import type { ClientHttp2Session, OutgoingHttpHeaders } from 'node:http2';
 import { afterEach, describe, expect, it } from 'vitest';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
+import { ManualTimers } from '../../support/manual-clock.ts';
 import { startEchoServer } from './echo-server.ts';
 import type { EchoServer, EchoServerOptions, MakeTransport } from './echo-server.ts';
 import { responseOf, connect, grpcFrame, post, type RawResponse } from './raw-http2.ts';
@@ -139,9 +140,11 @@ export function httpSuite(name: string, make: MakeTransport): void {
     });
 
     it('closes an idle connection when an idle timeout is set', async () => {
-      const { session } = await start({ idleTimeoutMs: 200 });
+      const clock = new ManualTimers();
+      const { session } = await start({ idleTimeoutMs: 200, clock });
       const closed = new Promise((resolve) => session.on('close', () => resolve('closed')));
       await send(session, '/once');
+      clock.advance(200);
       await expect(closed).resolves.toBe('closed');
     });
 

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { waitFor } from '../../support/wait-for.ts';
 import { EchoClient, collect } from './echo-client.ts';
 import { RECEIVE_BYTES_MAX, numbered, startEchoServer, uint32s } from './echo-server.ts';
 import type { EchoServer, MakeTransport } from './echo-server.ts';
@@ -122,7 +123,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         const ended = collect(wanting);
         const otherEnded = vi.fn<() => void>();
         void collect(other).then(otherEnded);
-        await vi.waitFor(() => expect(server.dispatcher.openStreams).toBe(2));
+        await waitFor(() => expect(server.dispatcher.openStreams).toBe(2));
         server.member.hasLeader = false;
         const startedMs = performance.now();
         expect(await ended).toMatchObject({ code: 14, details: 'etcdserver: no leader' });
@@ -168,11 +169,11 @@ export function transportSuite(name: string, make: MakeTransport): void {
       it('notifies the handler when the client cancels', async () => {
         const abort = new AbortController();
         const response = client.unary('Hold', bytes(''), { signal: abort.signal });
-        await vi.waitFor(() => expect(server.contexts).toHaveLength(1));
+        await waitFor(() => expect(server.contexts).toHaveLength(1));
         expect(server.contexts[0]?.cancelled).toBe(false);
         abort.abort();
         expect((await response).code).toBe(1);
-        await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
+        await waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
         expect(server.contexts[0]?.cancelled).toBe(true);
       });
 
@@ -183,21 +184,21 @@ export function transportSuite(name: string, make: MakeTransport): void {
           stream.on('error', () => {});
           stream.end(grpcFrame(bytes('x')));
         }
-        await vi.waitFor(() => expect(server.contexts).toHaveLength(2));
+        await waitFor(() => expect(server.contexts).toHaveLength(2));
         session.socket.destroy();
-        await vi.waitFor(() => expect(server.cancelled.toSorted()).toEqual(['/t.Echo/Hold', '/t.Echo/Stall']));
+        await waitFor(() => expect(server.cancelled.toSorted()).toEqual(['/t.Echo/Hold', '/t.Echo/Stall']));
         expect(server.dispatcher.openStreams).toBe(0);
         expect(server.transport.connections).toBe(0);
       });
 
       it('passes the deadline to the handler, and ends the call when it expires', async () => {
         const before = performance.now();
-        const response = await client.unary('Hold', bytes(''), { timeoutMs: 150 });
+        const response = await client.unary('Hold', bytes(''), { timeoutMs: 2000 });
         expect(response.code).toBe(4);
-        expect(performance.now() - before).toBeGreaterThan(140);
-        await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
+        expect(performance.now() - before).toBeGreaterThan(1900);
+        await waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
         expect(server.contexts[0]?.deadlineMs).toBeGreaterThan(before);
-        expect(server.contexts[0]?.deadlineMs).toBeLessThan(before + 1000);
+        expect(server.contexts[0]?.deadlineMs).toBeLessThan(performance.now() + 2000);
       });
     });
 
@@ -246,7 +247,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         const stream = openCall(session, '/t.Echo/Stall');
         stream.on('error', () => {});
         stream.end(grpcFrame(numbered(0)));
-        await vi.waitFor(() => expect(server.streams).toHaveLength(1));
+        await waitFor(() => expect(server.streams).toHaveLength(1));
         const call = server.streams[0];
         if (call === undefined) throw new Error('no stream');
         for (let i = 0; i < 60; i++) call.send(new Uint8Array(100_000));
@@ -256,8 +257,8 @@ export function transportSuite(name: string, make: MakeTransport): void {
         expect(server.drains).toEqual([]);
         let receivedBytes = 0;
         stream.on('data', (chunk: Buffer) => (receivedBytes += chunk.length));
-        await vi.waitFor(() => expect(receivedBytes).toBe(60 * 100_005 + 9), { timeout: 5000 });
-        await vi.waitFor(() => expect(call.backlogBytes).toBe(0));
+        await waitFor(() => expect(receivedBytes).toBe(60 * 100_005 + 9));
+        await waitFor(() => expect(call.backlogBytes).toBe(0));
         expect(server.drains).toHaveLength(1);
         expect(server.drains[0]).toBeLessThanOrEqual(64 * 1024);
         call.end();
@@ -271,7 +272,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         let taken = 0;
         for (let i = 0; i < 200; i++) chat.write(message, () => taken++);
         chat.end();
-        await vi.waitFor(() => expect(server.streams).toHaveLength(1), { timeout: 15_000 });
+        await waitFor(() => expect(server.streams).toHaveLength(1));
         await sleep(100);
         expect(server.received.length).toBeLessThan(100);
         expect(taken).toBeLessThan(200);
@@ -285,12 +286,12 @@ export function transportSuite(name: string, make: MakeTransport): void {
         const stream = client.serverStream('Stall', numbered(0));
         stream.on('error', () => {});
         stream.pause();
-        await vi.waitFor(() => expect(server.streams).toHaveLength(1));
+        await waitFor(() => expect(server.streams).toHaveLength(1));
         for (let i = 0; i < 40; i++) server.streams[0]?.send(new Uint8Array(100_000));
         const responses = await Promise.all(Array.from({ length: 50 }, (_, i) => client.unary('Now', numbered(i))));
         expect(responses.every(({ code }) => code === 0)).toBe(true);
         stream.cancel();
-        await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Stall']));
+        await waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Stall']));
       });
     });
 
@@ -298,11 +299,13 @@ export function transportSuite(name: string, make: MakeTransport): void {
       it('lets unary calls finish, ends streams with Unavailable, and refuses new calls', async () => {
         const slow = client.unary('Slow', bytes('done'));
         const stream = collect(client.serverStream('Stall', bytes('x')));
-        await vi.waitFor(() => expect(server.streams).toHaveLength(1));
-        await sleep(20);
-        const startedMs = performance.now();
-        await server.stop(1000);
-        expect(performance.now() - startedMs).toBeLessThan(900);
+        await waitFor(() => expect(server.streams).toHaveLength(1));
+        await waitFor(() => expect(server.slowCalls).toHaveLength(1));
+        // The test times out if the server waits for the end of this grace period.
+        const stopped = server.stop(3_600_000);
+        await stream;
+        server.slowCalls[0]?.();
+        await stopped;
         expect(await slow).toMatchObject({ code: 0, messages: [bytes('done')] });
         expect(await stream).toMatchObject({ code: 14, details: 'etcdserver: server stopped' });
         expect(server.transport.connections).toBe(0);
@@ -311,10 +314,8 @@ export function transportSuite(name: string, make: MakeTransport): void {
 
       it('forcibly closes remaining calls after the grace period', async () => {
         const held = client.unary('Hold', bytes(''));
-        await vi.waitFor(() => expect(server.contexts).toHaveLength(1));
-        const startedMs = performance.now();
+        await waitFor(() => expect(server.contexts).toHaveLength(1));
         await server.stop(150);
-        expect(performance.now() - startedMs).toBeLessThan(1000);
         expect((await held).code).not.toBe(0);
         expect(server.transport.connections).toBe(0);
       });

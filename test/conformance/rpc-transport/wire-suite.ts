@@ -7,6 +7,8 @@ import path from 'node:path';
 import { gzipSync } from 'node:zlib';
 import type { ClientHttp2Session } from 'node:http2';
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { WAIT_MS } from '../../support/until.ts';
+import { waitFor } from '../../support/wait-for.ts';
 import { EchoClient } from './echo-client.ts';
 import { RECEIVE_BYTES_MAX, startEchoServer } from './echo-server.ts';
 import type { EchoServer, EchoServerOptions, MakeTransport } from './echo-server.ts';
@@ -104,7 +106,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       expect(response.headers).toMatchObject({ 'grpc-status': '4' });
       expect(decodeURIComponent(String(response.headers['grpc-message']))).toBe('context deadline exceeded');
       expect(performance.now() - startedMs).toBeGreaterThan(90);
-      expect(performance.now() - startedMs).toBeLessThan(1000);
+      expect(performance.now() - startedMs).toBeLessThan(WAIT_MS);
     });
 
     it('returns 415 for a non-gRPC content type', async () => {
@@ -200,7 +202,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
         await new Promise(setImmediate);
       }
       // The server's SETTINGS frame, and its acknowledgement of the client's.
-      await vi.waitFor(() =>
+      await waitFor(() =>
         expect(Buffer.concat(received).includes(Buffer.from([0, 0, 0, 4, 1, 0, 0, 0, 0]))).toBe(true),
       );
       expect(Buffer.concat(received)[3]).toBe(4);
@@ -213,7 +215,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       socket.resume().on('error', () => {});
       socket.write('PRI * HTTP/2.0\r\n\r\nnonsense, and more of it, far from any frame');
       await closed;
-      await vi.waitFor(() => expect(server.transport.connections).toBe(0));
+      await waitFor(() => expect(server.transport.connections).toBe(0));
     });
 
     it('serves a unary call on a Unix socket', async () => {

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { sendBadCertificate } from '#adapters/platform/tls/refusal-alert.ts';
 import { type Authority, CertificateFolder, type Issued } from '../../support/certificates.ts';
 import { describeSecureServers } from '../../support/secure-server.ts';
+import { WAIT_MS } from '../../support/until.ts';
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 if (!hasOpenssl) console.info("skipped: a client that rejects the server's certificate: openssl is not installed");
@@ -73,7 +74,7 @@ describeSecureServers(
     `--peer-trusted-ca-file=${authority.caFile}`,
   ],
   (rig) => {
-    test('a rejected client receives a TLS alert that states the reason', async () => {
+    test.concurrent('a rejected client receives a TLS alert that states the reason', async () => {
       const stranger = await (await folder.authority('strangers')).issue('stranger', { hosts: [] });
       const expired = await authority.issue('expired', { hosts: [], days: -1 });
       const misused = await authority.issue('misused', { hosts: [], usages: ['server'] });
@@ -84,16 +85,17 @@ describeSecureServers(
       }
     });
 
-    test('a session cannot be resumed after its client certificate has expired', async () => {
+    test.concurrent('a session cannot be resumed after its client certificate has expired', async () => {
       const brief = await authority.issue('brief', { hosts: [], days: 6 * SECOND });
+      const expired = sleep(6500);
       const first = await visit(rig().process.clientUrl, brief);
       expect(first.isServed).toBe(true);
       expect((await visit(rig().process.clientUrl, brief, first.session)).isServed).toBe(true);
-      await sleep(6500);
+      await expired;
       expect((await visit(rig().process.clientUrl, brief, first.session)).isServed).toBe(false);
     });
 
-    test('the peer port closes a connection that sends nothing for 5 seconds', async () => {
+    test.concurrent('the peer port closes a connection that sends nothing for 5 seconds', async () => {
       const { hostname: host, port } = new URL(rig().peerUrl);
       const startMs = performance.now();
       const socket = connect({ host, port: Number(port) });
@@ -101,14 +103,14 @@ describeSecureServers(
       await new Promise((resolve) => socket.on('close', resolve));
       const heldMs = performance.now() - startMs;
       expect(heldMs).toBeGreaterThan(4500);
-      expect(heldMs).toBeLessThan(9000);
+      expect(heldMs).toBeLessThan(WAIT_MS);
     });
 
     test('a bad_certificate alert from a peer is logged', async () => {
       const { hostname: host, port } = new URL(rig().peerUrl);
       await sendBadCertificate({ host, port: Number(port) });
       await expect
-        .poll(() => rig().rejected('peer').at(-1), { timeout: 10_000 })
+        .poll(() => rig().rejected('peer').join('\n'))
         .toMatch(/"error":"remote error: tls: bad certificate"/);
     });
 
@@ -118,7 +120,7 @@ describeSecureServers(
       const options = ['-connect', connected, '-CAfile', stranger.caFile, '-verify_return_error', '-tls1_2'];
       spawnSync('openssl', ['s_client', ...options], { input: '' });
       await expect
-        .poll(() => rig().rejected('peer').at(-1), { timeout: 10_000 })
+        .poll(() => rig().rejected('peer').join('\n'))
         .toMatch(/"error":"remote error: tls: unknown certificate authority"/);
     });
   },

@@ -97,10 +97,8 @@ describeSecureServers(
     test('a revoked client certificate and a peer certificate for another host are logged with the reason and the remote address', async () => {
       await rig().isServed(`${rig().process.clientUrl}/health`, certificates['revoked']);
       await rig().isServed(`${rig().peerUrl}/members`, certificates['issued for nowhere.invalid']);
-      await expect.poll(() => rig().rejected('client').at(-1), { timeout: 10_000 }).toMatch(/serial .* revoked/);
-      await expect
-        .poll(() => rig().rejected('peer').at(-1), { timeout: 10_000 })
-        .toMatch(/does not match any of DNSNames/);
+      await expect.poll(() => rig().rejected('client').at(-1)).toMatch(/serial .* revoked/);
+      await expect.poll(() => rig().rejected('peer').at(-1)).toMatch(/does not match any of DNSNames/);
       for (const side of ['client', 'peer'] as const) {
         expect(rig().rejected(side).at(-1)).toMatch(/"remote-addr":"127\.0\.0\.1:\d+"/);
       }

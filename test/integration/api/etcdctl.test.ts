@@ -343,10 +343,10 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
         const mirror = new RunningTool(from.endpoint, args, { timeoutMs: 50_000 });
         const arrived = async (): Promise<string> =>
           (await etcdctl(to.endpoint, ['get', `mirror-${name}/`, '--prefix', '--print-value-only'])).stdout;
-        await expect.poll(arrived, { timeout: 10_000 }).toBe('before a\nbefore b\nbefore c\n');
+        await expect.poll(arrived).toBe('before a\nbefore b\nbefore c\n');
         await etcdctl(from.endpoint, ['put', `${name}/d`, 'live']);
         await etcdctl(from.endpoint, ['del', `${name}/a`]);
-        await expect.poll(arrived, { timeout: 10_000 }).toBe('before b\nbefore c\nlive\n');
+        await expect.poll(arrived).toBe('before b\nbefore c\nlive\n');
         await mirror.stop();
       }
     },

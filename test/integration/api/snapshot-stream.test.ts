@@ -161,7 +161,7 @@ test.for(Object.entries(COSTS))(
   async ([, cost]) => {
     const hadFile = await take(async () => {
       await cost();
-      await expect.poll(() => lmdbOf(rig.backend).openViews(), { timeout: 10_000 }).toBe(1);
+      await expect.poll(() => lmdbOf(rig.backend).openViews()).toBe(1);
     });
     expect([hadFile, errors]).toEqual([true, []]);
   },

@@ -89,7 +89,7 @@ describe('a NOSPACE alarm whose member is killed or removed', () => {
     await expect.poll(() => alarms(client), { interval: 5 }).toHaveLength(1);
     await server.kill();
     await server.restart(['--auto-disarm']);
-    await expect.poll(() => alarms(client), { timeout: 10_000 }).toEqual([]);
+    await expect.poll(() => alarms(client)).toEqual([]);
     await client.put({ key: 'k' });
   });
 
@@ -103,7 +103,7 @@ describe('a NOSPACE alarm whose member is killed or removed', () => {
     // it.
     const remove = (): Promise<unknown> => client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: id });
     await expect.poll(() => remove().then(() => 'removed', String), { timeout: 20_000 }).toBe('removed');
-    await expect.poll(() => alarms(client), { timeout: 10_000 }).toEqual([]);
+    await expect.poll(() => alarms(client)).toEqual([]);
     await client.put({ key: 'k' });
   });
 });

@@ -43,9 +43,7 @@ test(
     const { header } = await client.put({ key: 'a', value: 'after' });
     const [original, other] = [...new Set((await destination.lines()).map(({ generation }) => generation))];
     await expect
-      .poll(async () => (await destination.lines()).find(({ generation }) => generation === original)?.toRevision, {
-        timeout: 10_000,
-      })
+      .poll(async () => (await destination.lines()).find(({ generation }) => generation === original)?.toRevision)
       .toBe(Number(header.revision));
     const dataDir = join(destination.dir, 'newest');
     const output = await quorateOutput('restore', '--from', destination.url, '--data-dir', dataDir, '--exact');

@@ -4,7 +4,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { RpcError } from '../../support/raw-client.ts';
 import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
+import { WAIT_MS } from '../../support/until.ts';
 import { text } from '../../support/values.ts';
+import { openWatch, takeEvents } from '../../support/watch-helpers.ts';
 
 withBundleForFile();
 
@@ -14,7 +16,7 @@ async function read(member: ClusterMember, key: string): Promise<string | undefi
 }
 
 /** Retries as clients do, because a linearizable read may fail with "leader changed". */
-async function eventually<T>(action: () => Promise<T>, timeoutMs = 15_000): Promise<T> {
+async function eventually<T>(action: () => Promise<T>, timeoutMs = WAIT_MS): Promise<T> {
   const deadline = Date.now() + timeoutMs;
   for (;;) {
     try {
@@ -46,7 +48,7 @@ describe('a cluster of three members', () => {
       expect(members.every(({ clientURLs }) => clientURLs.length === 1)).toBe(true);
     }
     await expect
-      .poll(async () => (await fetch(`${leader.server.clientUrl}/version`)).json(), { timeout: 10_000 })
+      .poll(async () => (await fetch(`${leader.server.clientUrl}/version`)).json())
       .toMatchObject({ etcdcluster: '3.7.0' });
   });
 
@@ -80,12 +82,13 @@ describe('a cluster of three members', () => {
     const { ID } = await (cluster.members[0] as ClusterMember).client.leaseGrant({ TTL: 30 });
     for (const { client } of cluster.members) {
       const stream = client.leaseKeepAlive();
+      const renewedMs = performance.now();
       stream.send({ ID });
       expect((await stream.next()).TTL).toBe(30n);
       stream.cancel();
       const { TTL, grantedTTL } = await client.leaseTimeToLive({ ID });
       expect(grantedTTL).toBe(30n);
-      expect(TTL).toBeGreaterThanOrEqual(28n);
+      expect(TTL).toBeGreaterThanOrEqual(Math.floor(30 - (performance.now() - renewedMs) / 1000));
       expect((await client.leaseTimeToLive({ ID: 1n })).TTL).toBe(-1n);
     }
   });
@@ -98,12 +101,10 @@ describe('a cluster of three members', () => {
     };
     const held = await lock(first);
     const waiting = lock(second);
-    await expect(lock(third, 300)).rejects.toThrow(RpcError);
+    await expect(lock(third, 2000)).rejects.toThrow(RpcError);
     await third?.client.unary('v3lockpb.Lock', 'Unlock', { key: held.key });
     expect(text((await waiting).key)).toMatch(/^lock\/[0-9a-f]+$/);
-    await expect
-      .poll(async () => (await first?.client.range({ key: 'lock/', range_end: 'lock0' }))?.count, { timeout: 10_000 })
-      .toBe(1n);
+    await expect.poll(async () => (await first?.client.range({ key: 'lock/', range_end: 'lock0' }))?.count).toBe(1n);
   });
 
   test('MoveLeader works only on the leader, and only with a voter as the target', async () => {
@@ -114,7 +115,7 @@ describe('a cluster of three members', () => {
     await expect(leader.client.moveLeader(4711n)).rejects.toMatchObject({
       message: 'etcdserver: bad leader transferee',
     });
-    await leader.client.moveLeader(target.id);
+    await cluster.moveLeader(target);
     expect(await cluster.leader()).toBe(target);
   });
 
@@ -126,7 +127,7 @@ describe('a cluster of three members', () => {
     const before = writer.acknowledged.length;
     await leader.server.kill();
     expect(survivors).toContain(await cluster.leader());
-    await expect.poll(() => writer.acknowledged.length, { timeout: 10_000 }).toBeGreaterThan(before + 50);
+    await expect.poll(() => writer.acknowledged.length).toBeGreaterThan(before + 50);
     await leader.server.restart();
     await cluster.leader();
     const acknowledged = await writer.stop();
@@ -141,21 +142,19 @@ describe('a cluster of three members', () => {
     const { client } = follower as ClusterMember;
     const { ID } = await client.leaseGrant({ TTL: 4 });
     await client.put({ key: 'leased', value: 'x', lease: ID });
-    const grantedMs = Date.now();
+    const { stream } = await openWatch(client, { key: 'leased' });
+    const killedMs = performance.now();
     await leader.server.kill();
-    await cluster.leader();
-    await sleep(Math.max(0, grantedMs + 3500 - Date.now()));
-    expect(await eventually(() => read(follower as ClusterMember, 'leased'))).toBe('x');
+    expect(await takeEvents(stream, 1)).toMatchObject([{ type: 'DELETE' }]);
+    // The next leader restarts the lease's TTL.
+    expect(performance.now() - killedMs).toBeGreaterThan(4000);
+    stream.cancel();
     await leader.server.restart();
-    // The next leader restarts the lease's TTL, and adds an election timeout.
-    await expect
-      .poll(() => read(follower as ClusterMember, 'leased'), { timeout: 12_000, interval: 200 })
-      .toBeUndefined();
   });
 
   test('all members are killed at once and restart with all data', async () => {
     const writer = new Writer('all/', () => cluster.members.map(({ client }) => client)).start();
-    await expect.poll(() => writer.acknowledged.length, { timeout: 15_000 }).toBeGreaterThan(50);
+    await expect.poll(() => writer.acknowledged.length).toBeGreaterThan(50);
     await Promise.all(cluster.members.map(({ server }) => server.kill()));
     await writer.stop();
     await Promise.all(cluster.members.map(({ server }) => server.restart()));
@@ -178,26 +177,30 @@ describe('a cluster of three members', () => {
     expect(await eventually(() => read(three, 'from 0'))).toBe('value 0');
   });
 
-  // On a busy machine, a disk stall of one election timeout occasionally makes the leadership transfer fail.
-  test(
-    'a leader that receives SIGTERM under load transfers leadership before it exits, and no acknowledged write is lost',
-    { retry: 2 },
-    async () => {
-      const leader = await cluster.leader();
-      const survivors = await cluster.followers();
-      const writer = new Writer('hand-over/', () => survivors.map(({ client }) => client)).start();
-      await sleep(200);
-      leader.server.signal('SIGTERM');
-      await leader.server.exited();
-      const log = leader.server.logTail();
-      const count = writer.acknowledged.length;
-      await expect.poll(() => writer.acknowledged.length, { timeout: 15_000 }).toBeGreaterThan(count);
-      await writer.stop();
-      await leader.server.restart();
-      for (const { client } of cluster.members) {
-        expect(await eventually(() => writer.missing(client))).toEqual([]);
-      }
-      expect(log).toContain('handed the leadership over');
-    },
-  );
+  test('a leader that receives SIGTERM under load transfers leadership before it exits, and no acknowledged write is lost', async () => {
+    // Raft abandons a transfer after one election timeout, and a busy disk can stall for longer than the default.
+    const restart = async ({ server }: ClusterMember): Promise<void> => {
+      await server.kill();
+      await server.restart(['--election-timeout=20000']);
+    };
+    const [leader] = (await cluster.followers()) as [ClusterMember];
+    await restart(leader);
+    await cluster.moveLeader(leader);
+    await Promise.all(cluster.members.filter((member) => member !== leader).map(restart));
+    await cluster.moveLeader(leader);
+    const survivors = await cluster.followers();
+    const writer = new Writer('hand-over/', () => survivors.map(({ client }) => client)).start();
+    await expect.poll(() => writer.acknowledged.length).toBeGreaterThan(20);
+    leader.server.signal('SIGTERM');
+    await leader.server.exited();
+    const log = leader.server.logTail();
+    const count = writer.acknowledged.length;
+    await expect.poll(() => writer.acknowledged.length).toBeGreaterThan(count);
+    await writer.stop();
+    await leader.server.restart();
+    for (const { client } of cluster.members) {
+      expect(await eventually(() => writer.missing(client))).toEqual([]);
+    }
+    expect(log).toContain('handed the leadership over');
+  });
 });

@@ -22,13 +22,13 @@ test(
     await rm(join(server.dataDir, 'member'), { recursive: true });
 
     const alone = server.restart().catch(() => {});
-    await expect.poll(() => server.logTail(), { timeout: 15_000 }).toContain('became pre-candidate');
+    await expect.poll(() => server.logTail()).toContain('became pre-candidate');
     await terminate(server);
     await alone;
 
     const again = server.restart();
     again.catch(() => {});
-    await expect.poll(() => server.logTail(), { timeout: 15_000 }).toContain('became pre-candidate');
+    await expect.poll(() => server.logTail()).toContain('became pre-candidate');
     peer.server.restart().catch(() => {});
     await expect(again).rejects.toThrow('has already been bootstrapped');
   },
@@ -47,7 +47,7 @@ test(
     await rm(join(server.dataDir, 'member'), { recursive: true });
 
     const alone = server.restart().catch(() => {});
-    await expect.poll(() => server.logTail(), { timeout: 15_000 }).toContain('became pre-candidate');
+    await expect.poll(() => server.logTail()).toContain('became pre-candidate');
     await terminate(server);
     await alone;
     await server.restart(['--force-new-cluster']);

@@ -87,7 +87,7 @@ describe.skipIf(!available)('etcdctl on three members', () => {
       for (const name of ['m1', 'm2', 'm3']) await session.run(name, ['put', 'w/key', `from ${name}`]);
       await session.run('m2', ['del', 'w/key']);
       for (const [i, tool] of tools.entries()) {
-        await expect.poll(() => tool.stdout.slice(before[i]), { timeout: 15_000 }).toContain('DELETE');
+        await expect.poll(() => tool.stdout.slice(before[i])).toContain('DELETE');
         // Ignore the probe events of the other tools.
         const after = tool.stdout.slice(before[i]).replaceAll(/PUT\n(w\/alive\n.*\n)?w\/alive\n.*\n/g, '');
         session.note(`watch through m${i + 1}:\n${after.slice(after.indexOf('PUT'))}\n`);
@@ -114,7 +114,7 @@ describe.skipIf(!available)('etcdctl on three members', () => {
       await alive.untilLines(4);
       session.note(`${alive.stdout.split('\n').slice(0, 4).join('\n')}\n`);
       await session.run('m3', ['lease', 'revoke', shortId]);
-      await expect.poll(() => alive.stdout, { timeout: 15_000 }).toContain('expired');
+      await expect.poll(() => alive.stdout).toContain('expired');
       session.note(`${(await alive.result()).stdout.split('\n').slice(-2).join('\n')}\n`);
       await session.run('m2', ['lease', 'revoke', id]);
       await session.run('m3', ['lease', 'keep-alive', '--once', id]);
@@ -132,13 +132,13 @@ describe.skipIf(!available)('etcdctl on three members', () => {
       const [key] = await holder.untilLines(1);
       session.note(`key below the name: ${key?.startsWith('resource/')}\n`);
       const waiting = session.running('m3', ['lock', 'resource', 'echo', 'held by m3']);
-      await expect.poll(() => waitersOf(session, 'resource/'), { timeout: 15_000 }).toBe(2);
+      await expect.poll(() => waitersOf(session, 'resource/')).toBe(2);
       await session.run(ALL, ['move-leader', session.id('m2')]);
       session.note(`while held, after the leader changed: [${waiting.stdout}]\n`);
       session.note(`holder ended with ${(await holder.stop()).code}\n`);
       session.note(`then: ${(await waiting.result()).stdout}`);
       await session.run(ALL, ['move-leader', session.id('m1')]);
-      await expect.poll(() => waitersOf(session, 'resource/'), { timeout: 15_000 }).toBe(0);
+      await expect.poll(() => waitersOf(session, 'resource/')).toBe(0);
     },
   );
 
@@ -149,7 +149,7 @@ describe.skipIf(!available)('etcdctl on three members', () => {
       const first = session.running('m2', ['elect', 'office', 'first']);
       await first.untilLines(2);
       const second = session.running('m3', ['elect', 'office', 'second']);
-      await expect.poll(() => waitersOf(session, 'office/'), { timeout: 15_000 }).toBe(2);
+      await expect.poll(() => waitersOf(session, 'office/')).toBe(2);
       const observer = session.running('m1', ['elect', '-l', 'office']);
       await observer.untilLines(2);
       session.note(`${first.stdout.split('\n')[1]} elected, [${second.stdout}]\n`);
@@ -161,7 +161,7 @@ describe.skipIf(!available)('etcdctl on three members', () => {
       session.note(`seen: ${seen[1]}, ${seen[3]}\n`);
       await second.stop();
       await observer.stop();
-      await expect.poll(() => waitersOf(session, 'office/'), { timeout: 15_000 }).toBe(0);
+      await expect.poll(() => waitersOf(session, 'office/')).toBe(0);
     },
   );
 
@@ -206,9 +206,7 @@ describe.skipIf(!available)('etcdctl on three members', () => {
       await session.run('m2', ['member', 'list', '-w', 'simple'], { sorted: true });
       await session.run('m4', ['get', 'a']);
       await expect
-        .poll(async () => (await session.member('m4').client.range({ key: 'a', serializable: true })).kvs.length, {
-          timeout: 15_000,
-        })
+        .poll(async () => (await session.member('m4').client.range({ key: 'a', serializable: true })).kvs.length)
         .toBe(1);
       await session.run('m4', ['get', 'a', '--consistency=s']);
       await session.run('m4', ['put', 'a', 'b']);
@@ -344,5 +342,5 @@ async function idOf(session: ClusterSession, peerUrl: string): Promise<string> {
 
 async function inSync(session: ClusterSession, name: string): Promise<void> {
   const index = async (one: string): Promise<bigint> => (await session.member(one).client.status()).raftAppliedIndex;
-  await expect.poll(async () => (await index('m1')) - (await index(name)), { timeout: 15_000 }).toBeLessThanOrEqual(0n);
+  await expect.poll(async () => (await index('m1')) - (await index(name))).toBeLessThanOrEqual(0n);
 }

@@ -9,8 +9,8 @@ import { until } from '../../support/until.ts';
 
 const WRITERS_PER_MEMBER = 10;
 const LEASE_SECONDS = 10;
-/** How long a request may outlast the election. A request that waits for its timeout takes seconds longer. */
-const AFTER_ELECTION_MS = 2000;
+/** How long a request may outlast the election. A request that waits for its timeout takes 7 s. */
+const AFTER_ELECTION_MS = 4000;
 
 describe('no client request through a follower fails when', () => {
   withBundleForFile();
@@ -26,7 +26,7 @@ describe('no client request through a follower fails when', () => {
     const cluster = await TestCluster.start([kind, 'quorate', 'quorate']);
     onTestFinished(() => cluster.stop());
     const [leader, ...followers] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-    await (await cluster.leader()).client.moveLeader(leader.id);
+    await cluster.moveLeader(leader);
     const load = new Load();
     for (const { client, name } of followers) await load.add(client, name);
     await sleep(300);

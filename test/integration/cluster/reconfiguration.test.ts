@@ -57,7 +57,7 @@ describe.skipIf(!available)('membership changes', () => {
     });
     expect((await learner.client.range({ key: 'x', serializable: true })).kvs).toEqual([]);
     const id = learner.id.toString(16);
-    await expect.poll(() => member('promote', id), { timeout: 5000 }).toMatch(/^Member +[0-9a-f]+ promoted in cluster/);
+    await expect.poll(() => member('promote', id)).toMatch(/^Member +[0-9a-f]+ promoted in cluster/);
     expect(await member('promote', id)).toBe('Error: etcdserver: can only promote a learner member');
     await learner.client.put({ key: 'x', value: 'written through the newcomer' });
     expect(new Set(await cluster.hashes()).size).toBe(1);

@@ -21,6 +21,7 @@ import { RawClient } from '../../support/raw-client.ts';
 import { etcdBinDir, etcdIsAtLeast, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
 import type { Command, ServerKind, ServerOptions } from '../../support/server-process.ts';
+import { waitFor } from '../../support/wait-for.ts';
 import { startBucket } from '../backup/bucket.ts';
 import { examine, expectSoon, SHORT_TIMEOUTS } from './support.ts';
 
@@ -137,11 +138,11 @@ describe('doctor', { concurrent: true }, () => {
     async (kind, context) => {
       const { server, client } = await start(context, kind, { flags: ['--quota-backend-bytes=4000000'] });
       // A new member appends entries of its own.
-      await vi.waitFor(async () => {
+      await waitFor(async () => {
         const { raftIndex } = await client.status();
         expect((await examine(server, '--deep', '--skip=backup')).problems).toEqual([]);
         expect((await client.status()).raftIndex).toBe(raftIndex);
-      }, 15_000);
+      });
 
       const fill = (bytes: number): Promise<unknown> => client.put({ key: 'k', value: 'v'.repeat(bytes) });
       // etcd's file grows in uneven steps, so it may reject the last of these.

@@ -37,7 +37,7 @@ describe.skipIf(!available)('one etcd member and two quorate members', () => {
       expect(members.map(({ name }) => name).sort()).toEqual(['m1', 'm2', 'm3']);
       expect(members.every(({ clientURLs }) => clientURLs.length === 1)).toBe(true);
       const version = async (): Promise<unknown> => (await fetch(`${server.clientUrl}/version`)).json();
-      await expect.poll(version, { timeout: 15_000 }).toMatchObject({ etcdcluster: `${etcdSeries()}.0` });
+      await expect.poll(version).toMatchObject({ etcdcluster: `${etcdSeries()}.0` });
     }
   });
 
@@ -84,7 +84,7 @@ describe.skipIf(!available)('one etcd member and two quorate members', () => {
       await member.server.kill();
       expect(await cluster.leader()).not.toBe(member);
       const count = writer.acknowledged.length;
-      await expect.poll(() => writer.acknowledged.length, { timeout: 10_000 }).toBeGreaterThan(count + 20);
+      await expect.poll(() => writer.acknowledged.length).toBeGreaterThan(count + 20);
       await member.server.restart();
       await cluster.leader();
     }
@@ -120,9 +120,7 @@ describe.skipIf(!available)('one etcd member and two quorate members', () => {
       const { members } = await client.memberList({ linearizable: true });
       expect(members.find(({ ID }) => ID === learner.id)).toMatchObject({ isLearner: true });
     }
-    await expect
-      .poll(async () => (await etcdctl(ours.server.endpoint, ['member', 'promote', hex])).code, { timeout: 10_000 })
-      .toBe(0);
+    await expect.poll(async () => (await etcdctl(ours.server.endpoint, ['member', 'promote', hex])).code).toBe(0);
     // The member has to apply its promotion first.
     await until('a put through the newcomer', async () => {
       await learner.client.put({ key: 'by the newcomer', value: 'x' });

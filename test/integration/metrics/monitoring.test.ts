@@ -81,9 +81,7 @@ describe("etcd's alerts and dashboard", () => {
         await client.range({ key: 'm/' });
         stream.cancel();
         lease.cancel();
-        await expect
-          .poll(async () => [await streams('Watch'), await streams('Lease')], { timeout: 10_000 })
-          .toEqual([0, 0]);
+        await expect.poll(async () => [await streams('Watch'), await streams('Lease')]).toEqual([0, 0]);
         // The commit happens about a second after the first put, so on a slow machine it may be done already.
         await grows(server.endpoint, COMMITS, commits);
       });
@@ -101,7 +99,7 @@ describe("etcd's alerts and dashboard", () => {
         const size = (): Promise<number> => sample(server.endpoint, 'etcd_mvcc_db_total_size_in_bytes');
         const quota = await sample(server.endpoint, 'etcd_server_quota_backend_bytes');
         expect(quota).toBe(QUOTA_BYTES);
-        await expect.poll(async () => (await size()) / quota, { timeout: 15_000 }).toBeGreaterThan(0.8);
+        await expect.poll(async () => (await size()) / quota).toBeGreaterThan(0.8);
         const labels = { grpc_type: 'unary', grpc_service: 'etcdserverpb.KV', grpc_method: 'Put' };
         const refused = { ...labels, grpc_code: 'ResourceExhausted' };
         expect(await sample(server.endpoint, 'grpc_server_handled_total', refused)).toBe(1);
@@ -112,7 +110,7 @@ describe("etcd's alerts and dashboard", () => {
           (await sample(server.endpoint, 'etcd_mvcc_db_total_size_in_use_in_bytes')) / quota;
         const { header } = await client.deleteRange({ key: 'big/', range_end: 'big0' });
         await client.compact({ revision: header.revision, physical: true });
-        await expect.poll(inUse, { timeout: 15_000 }).toBeLessThan(0.5);
+        await expect.poll(inUse).toBeLessThan(0.5);
       });
     });
   });
@@ -179,7 +177,7 @@ describe("etcd's alerts and dashboard", () => {
           const failing = survivor.client.put({ key: 'alone', value: '' }, { timeoutMs: 30_000 });
           failing.catch(() => {});
           const pending = (): Promise<number> => sample(endpoint, 'etcd_server_proposals_pending');
-          await expect.poll(pending, { timeout: 6_000 }).toBeGreaterThan(0);
+          await expect.poll(pending).toBeGreaterThan(0);
           moved.set('etcd_server_proposals_pending', 'a proposal that waits');
           await expect(failing).rejects.toThrow('etcdserver: request timed out');
           expect(await sampleSum(endpoint, 'etcd_server_proposals_failed_total')).toBeGreaterThan(0);

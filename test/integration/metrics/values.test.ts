@@ -229,18 +229,15 @@ describe.skipIf(!available)('counters change by the same amount on quorate as on
     );
     // A stream's end is counted when the server sees it, maybe after the client.
     await expect
-      .poll(
-        async () => {
-          const [etcd, quorate] = await Promise.all(
-            changes.map(async ({ before, endpoint }) => difference(before, await counted(endpoint), except)),
-          );
-          return {
-            missing: missing(etcd ?? {}, expected),
-            quorate: JSON.stringify(quorate) === JSON.stringify(etcd) ? 'same' : { quorate, etcd },
-          };
-        },
-        { timeout: 10_000 },
-      )
+      .poll(async () => {
+        const [etcd, quorate] = await Promise.all(
+          changes.map(async ({ before, endpoint }) => difference(before, await counted(endpoint), except)),
+        );
+        return {
+          missing: missing(etcd ?? {}, expected),
+          quorate: JSON.stringify(quorate) === JSON.stringify(etcd) ? 'same' : { quorate, etcd },
+        };
+      })
       .toEqual({ missing: {}, quorate: 'same' });
   });
 });

@@ -89,7 +89,7 @@ describe.skipIf(!available)('mutual TLS between etcd and quorate members', () =>
         .split('\n')
         .filter((line) => line.startsWith('etcd_network_snapshot_send_success{'));
     const toMember = expect.stringContaining(`To="${member.id.toString(16)}"`);
-    await expect.poll(sent, { timeout: 15_000 }).toContainEqual(toMember);
+    await expect.poll(sent).toContainEqual(toMember);
     const { kvs } = await member.client.range({ key: 'before', range_end: 'beforf', serializable: true });
     expect(kvs.map(({ key }) => text(key)).filter((key) => key.endsWith(' 29')).length).toBeGreaterThan(1);
   });
@@ -111,7 +111,7 @@ describe.skipIf(!available)('mutual TLS between etcd and quorate members', () =>
   test("every member reports the etcd member's minor version as the cluster version", async () => {
     for (const { server } of cluster.members) {
       const version = async (): Promise<unknown> => (await fetch(`${server.clientUrl}/version`)).json();
-      await expect.poll(version, { timeout: 15_000 }).toMatchObject({ etcdcluster: `${etcdSeries()}.0` });
+      await expect.poll(version).toMatchObject({ etcdcluster: `${etcdSeries()}.0` });
     }
   });
 });

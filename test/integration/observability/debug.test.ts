@@ -99,10 +99,10 @@ describe('/debug/pprof', () => {
   it('allows one profile at a time, limits its duration, and frees the slot of a cancelled one', async () => {
     const client = new AbortController();
     const long = fetch(`http://${server.endpoint}/debug/pprof/profile`, { signal: client.signal });
-    await expect.poll(async () => (await get('/heap?seconds=0.01')).status, { timeout: 10_000 }).toBe(503);
+    await expect.poll(async () => (await get('/heap?seconds=0.01')).status).toBe(503);
     client.abort();
     await expect(long).rejects.toThrow();
-    await expect.poll(async () => (await get('/heap?seconds=0.01')).status, { timeout: 10_000 }).toBe(200);
+    await expect.poll(async () => (await get('/heap?seconds=0.01')).status).toBe(200);
     for (const seconds of ['0', '-1', '121', 'x']) {
       const { status, body } = await get(`/profile?seconds=${seconds}`);
       expect([status, body]).toEqual([400, 'seconds must be above 0 and at most 120\n']);

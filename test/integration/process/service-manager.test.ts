@@ -42,15 +42,15 @@ async function start(address: string): Promise<ServerProcess> {
 
 test('systemd receives READY=1 at each start', { timeout: 60_000 }, async () => {
   const running = await start(join(dir, 'notify'));
-  await expect.poll(() => notifications, { timeout: 10_000 }).toEqual(['READY=1']);
+  await expect.poll(() => notifications).toEqual(['READY=1']);
   await running.kill();
   await running.restart();
-  await expect.poll(() => notifications, { timeout: 10_000 }).toEqual(['READY=1', 'READY=1']);
+  await expect.poll(() => notifications).toEqual(['READY=1', 'READY=1']);
 });
 
 test('NOTIFY_SOCKET may be a path relative to the working directory', { timeout: 60_000 }, async () => {
   await start(relative(process.cwd(), join(dir, 'notify')));
-  await expect.poll(() => notifications, { timeout: 10_000 }).toEqual(['READY=1']);
+  await expect.poll(() => notifications).toEqual(['READY=1']);
 });
 
 test.each(['/nowhere/notify', '@quorate-nobody'])(
@@ -58,7 +58,7 @@ test.each(['/nowhere/notify', '@quorate-nobody'])(
   { timeout: 60_000 },
   async (address) => {
     const running = await start(address);
-    await expect.poll(() => running.logTail(), { timeout: 15_000 }).toContain('cannot tell the service manager');
+    await expect.poll(() => running.logTail()).toContain('cannot tell the service manager');
     expect(running.running).toBe(true);
   },
 );
@@ -77,12 +77,12 @@ test(
       quorate,
     });
     onTestFinished(() => cluster.stop());
-    await expect.poll(() => notifications, { timeout: 10_000 }).toHaveLength(3);
+    await expect.poll(() => notifications).toHaveLength(3);
     const [removed] = (await cluster.followers()) as [ClusterMember];
     await removed.server.kill();
     await (await cluster.leader()).client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: removed.id });
     await expect(removed.server.restart()).rejects.toThrow('permanently removed');
     expect(await removed.server.exited()).toBe(0);
-    await expect.poll(() => notifications, { timeout: 10_000 }).toHaveLength(4);
+    await expect.poll(() => notifications).toHaveLength(4);
   },
 );

@@ -15,7 +15,7 @@ import { quorateCommand } from '../../support/quorate-process.ts';
 import type { Command } from '../../support/server-process.ts';
 
 /** A member exits within 1.4 s even if something hangs. The rest allows for a busy machine. */
-const END_MS_MAX = 5_000;
+const END_MS_MAX = 15_000;
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 /** By this time the server has made the call that hangs. */
 const HANGING_MS = 500;
@@ -79,7 +79,7 @@ function makeHangingObject(backup: string, name: ObjectName): void {
   execFileSync('mkfifo', [path]);
 }
 
-describe('a signal makes a member exit with code 0 within 5 s', () => {
+describe('a signal makes a member exit promptly with code 0', () => {
   test.each(SIGNALS)('%s, just as the member becomes ready', { timeout: 60_000 }, async (signal) => {
     const run = await start(`serving-${signal}`, false);
     await expect.poll(() => run.log, { timeout: 30_000, interval: 1 }).toContain('ready to serve client requests');

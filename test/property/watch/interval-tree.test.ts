@@ -3,13 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { compareBytes } from '#core/base/bytes.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import { IntervalTree, type Interval } from '#core/watch/interval-tree.ts';
+import { cpuMs } from '../../support/cpu-time.ts';
 import { toHex } from '../../support/hex.ts';
-
-/** This process's CPU time, which other load on the machine does not affect. */
-const cpuMs = (): number => {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1000;
-};
 
 const nameOf = ({ key, end }: Interval): string => `${toHex(key)}-${toHex(end)}`;
 

@@ -42,7 +42,7 @@ test.each<[string, () => Server, string]>([
   client.close();
   // grpc-js cannot end a handshake. Its socket does not keep the process alive, and stays until the server closes it.
   if (event === 'connection') sockets[0]?.destroy();
-  await expect.poll(() => sockets.every(({ destroyed }) => destroyed), { timeout: 10_000 }).toBe(true);
+  await expect.poll(() => sockets.every(({ destroyed }) => destroyed)).toBe(true);
   await sleep(100);
   expect([sockets.length, clock.hasTimers]).toEqual([1, false]);
 });

@@ -6,6 +6,7 @@ import { text } from '#adapters/http/http-message.ts';
 import type { HttpHandler } from '#adapters/http/http-message.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { silentLogger } from '#core/ports/logger.ts';
+import { waitFor } from '../../../support/wait-for.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -136,9 +137,9 @@ describe('HttpServer', () => {
     });
     await (await fetch(`${url}/quick`)).text();
     const slow = fetch(`${url}/slow`).then((response) => response.text());
-    await vi.waitFor(() => expect(release).toBeDefined());
+    await waitFor(() => expect(release).toBeDefined());
     const stopped = server.stop(5000);
-    await vi.waitFor(() => expect(server.connections).toBe(1));
+    await waitFor(() => expect(server.connections).toBe(1));
     release?.();
     expect(await slow).toBe('/slow');
     await stopped;
@@ -151,7 +152,7 @@ describe('HttpServer', () => {
       () => 'answered',
       () => 'failed',
     );
-    await vi.waitFor(() => expect(server.connections).toBe(1));
+    await waitFor(() => expect(server.connections).toBe(1));
     await server.stop(30);
     expect(await failed).toBe('failed');
   });
@@ -170,7 +171,7 @@ describe('HttpServer', () => {
     slow.resume();
     expect(await (await fetch(url)).text()).toBe('late');
     await closed;
-    await vi.waitFor(() => expect(server.connections).toBe(0));
+    await waitFor(() => expect(server.connections).toBe(0));
   });
 
   it('closes a connection that trickles headers past the header timeout, but not an idle one', async () => {
@@ -185,7 +186,7 @@ describe('HttpServer', () => {
     const drip = setInterval(() => endless.write('X: y\r\n'), 50);
     await gone;
     clearInterval(drip);
-    await vi.waitFor(() => expect(server.connections).toBe(1));
+    await waitFor(() => expect(server.connections).toBe(1));
     expect(await (await fetch(url)).text()).toBe('here');
     idle.destroy();
   });

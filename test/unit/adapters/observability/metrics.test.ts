@@ -1,10 +1,10 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createEtcdMetrics } from '#adapters/observability/etcd-metrics.ts';
 import { formatNumber } from '#adapters/observability/exposition.ts';
 import { GrpcMetrics } from '#adapters/observability/grpc-metrics.ts';
 import { HealthEndpointMetrics } from '#adapters/observability/health-metrics.ts';
 import { exponentialBuckets } from '#adapters/observability/instruments.ts';
-import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
+import { Family, MetricRegistry } from '#adapters/observability/metric-registry.ts';
 import { registerProcessMetrics } from '#adapters/observability/process-metrics.ts';
 
 /** Every sample line as name{labels} -> value. */
@@ -175,27 +175,19 @@ describe('etcd metrics', () => {
     expect(shown.get('etcd_server_client_requests_total{client_api_version="other",type="unary"}')).toBe('36');
   });
 
-  it('take less than 0.5 µs per gRPC request to record', () => {
-    const r = new MetricRegistry();
-    const grpc = new GrpcMetrics(r, true);
-    const methods = Array.from({ length: 45 }, (_, i) => grpc.method('unary', 's', `M${i}`));
-    const requests = 300_000;
-    const round = (): number => {
-      // CPU time, because other processes share the cores.
-      const before = process.threadCpuUsage();
-      for (let i = 0; i < requests; i++) {
-        const method = methods[i % methods.length];
-        method?.started();
-        method?.messageReceived(100);
-        grpc.clientRequest('unary', '3.5');
-        method?.messageSent(50);
-        method?.handled(0, 0.0003);
-      }
-      const { user, system } = process.threadCpuUsage(before);
-      return (user + system) / requests;
-    };
-    const microseconds = Math.min(round(), round(), round());
-    expect(microseconds).toBeLessThan(0.5);
+  it('look up labels only for the first gRPC request', () => {
+    const grpc = new GrpcMetrics(new MetricRegistry(), true);
+    const method = grpc.method('unary', 's', 'M');
+    const lookUp = vi.spyOn(Family.prototype, 'with');
+    onTestFinished(() => lookUp.mockRestore());
+    for (let i = 0; i < 100; i++) {
+      method.started();
+      method.messageReceived(100);
+      grpc.clientRequest('unary', '3.5');
+      method.messageSent(50);
+      method.handled(0, 0.0003);
+    }
+    expect(lookUp).toHaveBeenCalledTimes(1);
   });
 
   it('record the results of the health endpoints', () => {

@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { createServer as createTcpServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { EMPTY } from '#core/base/bytes.ts';
 import { Dialer } from '#adapters/peer/dialer.ts';
@@ -10,6 +9,7 @@ import { NameLookup } from '#adapters/peer/name-lookup.ts';
 import { parsePeerAddress } from '#adapters/peer/peer-address.ts';
 import { DEFAULT_TIMING } from '#adapters/peer/timing.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
+import { settle } from '../../../support/until.ts';
 
 const cleanups: (() => void)[] = [];
 afterEach(() => {
@@ -41,7 +41,7 @@ test('a slow name server uses up neither the dial timeout nor the response timeo
   const { clock, asked: lookedUp, get } = manualDialer();
   const response = get(`http://peer.test:${port}`);
   const respond = await lookedUp;
-  await sleep(10);
+  await settle();
   clock.advance(15_000);
   respond();
   expect((await response).status).toBe(200);
@@ -52,7 +52,7 @@ test('a name server that never responds fails the dial, with the name in the err
   const { clock, asked: lookedUp, get } = manualDialer();
   const response = get('http://peer.test:1');
   await lookedUp;
-  await sleep(10);
+  await settle();
   clock.advance(DEFAULT_TIMING.lookupMs);
   await expect(response).rejects.toThrow('no address for peer.test after 30000 ms');
 });

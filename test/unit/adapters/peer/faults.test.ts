@@ -7,19 +7,21 @@ import { MessageEncoder } from '#adapters/peer/codec/message-codec.ts';
 import { NameLookup } from '#adapters/peer/name-lookup.ts';
 import { newMessage } from '#core/raft/messages.ts';
 import { freePort } from '../../../support/free-port.ts';
+import { ManualTimers } from '../../../support/manual-clock.ts';
+import { settle } from '../../../support/until.ts';
 import {
-  CLUSTER,
-  FAST,
-  PATIENT,
-  TestNode,
   append,
+  CLUSTER,
   connect,
+  expectSoon,
   heartbeat,
+  NEVER_MS,
   settled,
   sleep,
   startPair,
   stopAll,
-  expectSoon,
+  TestNode,
+  TIMING,
 } from './support/node.ts';
 
 const cleanups: (() => void)[] = [];
@@ -66,7 +68,7 @@ async function expectHeard(from: TestNode, to: TestNode): Promise<void> {
     from.transport.send([heartbeat(from.id, to.id, i)]);
     await sleep(20);
     if (to.handler.received.some(({ commit }) => commit >= 1_000_000)) return;
-    if (i > 1_000_200) throw new Error('nothing arrives');
+    if (i > 1_001_000) throw new Error('nothing arrives');
   }
 }
 
@@ -105,7 +107,7 @@ describe('a lost peer', () => {
     });
     cleanups.push(() => dying.close());
     await new Promise<void>((resolve) => dying.listen(0, '127.0.0.1', resolve));
-    const a = await TestNode.start({ id: 0xan, transport: { timing: PATIENT } });
+    const a = await TestNode.start({ id: 0xan });
     a.transport.addPeer(0xbn, [`http://127.0.0.1:${(dying.address() as AddressInfo).port}`]);
     await expectSoon(() => streams.length === 2);
     for (const socket of streams) socket.end();
@@ -167,7 +169,7 @@ describe('a lost peer', () => {
       socket.write('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n');
       socket.resume().once('close', () => givenUp++);
     });
-    const a = await TestNode.start({ id: 0xan, transport: { timing: { ...FAST, probeMs: 60_000 } } });
+    const a = await TestNode.start({ id: 0xan, transport: { timing: { ...TIMING, readMs: 300, probeMs: 60_000 } } });
     a.transport.addPeer(0xbn, [silent.url]);
     await expectSoon(() => a.transport.activeSince(0xbn) !== undefined);
     // The two streams need not be down at the same time.
@@ -181,7 +183,7 @@ describe('a lost peer', () => {
         'latin1',
       );
     });
-    const a = await TestNode.start({ id: 0xan, transport: { timing: { ...FAST, probeMs: 60_000 } } });
+    const a = await TestNode.start({ id: 0xan, transport: { timing: { ...TIMING, probeMs: 60_000 } } });
     a.transport.addPeer(0xbn, [garbled.url]);
     await expectSoon(() => garbled.count() >= 6);
     expect(a.handler.received).toEqual([]);
@@ -204,7 +206,7 @@ describe('a peer that does not read', () => {
   }
 
   test('costs bounded memory: excess messages are dropped, counted and reported', async () => {
-    const a = await TestNode.start({ id: 0xan, transport: { limits, timing: { ...FAST, writeMs: 60_000 } } });
+    const a = await TestNode.start({ id: 0xan, transport: { limits } });
     a.transport.addPeer(0xbn, [`http://127.0.0.1:${await freePort()}`]);
     await stalledReader(a);
     const before = process.memoryUsage().arrayBuffers;
@@ -219,7 +221,8 @@ describe('a peer that does not read', () => {
   });
 
   test('is disconnected after the write timeout', async () => {
-    const a = await TestNode.start({ id: 0xan, transport: { limits } });
+    const clock = new ManualTimers();
+    const a = await TestNode.start({ id: 0xan, transport: { limits, clock, timing: { ...TIMING, writeMs: 300 } } });
     a.transport.addPeer(0xbn, [`http://127.0.0.1:${await freePort()}`]);
     const socket = await stalledReader(a);
     const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
@@ -228,14 +231,15 @@ describe('a peer that does not read', () => {
       a.transport.send([append(a.id, 0xbn, i, data)]);
       if (i % 20 === 0) await sleep(1);
     }
-    await sleep(FAST.writeMs + 4 * FAST.heartbeatMs);
+    await settle();
+    clock.advance(300 + 4 * TIMING.heartbeatMs);
     socket.resume();
     await closed;
     expect(socket.bytesRead).toBeLessThan(500 * data.length);
   });
 
   test('does not delay messages to other peers', async () => {
-    const [a, b] = await startPair({ transport: { limits, timing: { ...FAST, writeMs: 60_000 } } });
+    const [a, b] = await startPair({ transport: { limits } });
     a.transport.addPeer(0xcn, [`http://127.0.0.1:${await freePort()}`]);
     const socket = dial(a.port, '127.0.0.1');
     cleanups.push(() => socket.destroy());
@@ -402,12 +406,10 @@ describe('transport lifecycle', () => {
     a.transport.send([heartbeat(a.id, b.id)]);
   });
 
-  test('messages sent just before stop() still arrive, and stop() returns quickly', async () => {
-    const [a, b] = await startPair();
-    const started = performance.now();
+  test('messages sent just before stop() still arrive, and stop() does not wait for its timeout', async () => {
+    const [a, b] = await startPair({ transport: { timing: { ...TIMING, lingerMs: NEVER_MS } } });
     a.transport.send([{ ...newMessage(MessageType.MsgTimeoutNow, b.id), from: a.id, term: 1 }]);
     await a.stop();
-    expect(performance.now() - started).toBeLessThan(1000);
     await expectSoon(() => b.handler.received.some(({ type }) => type === MessageType.MsgTimeoutNow));
     const { length } = a.handler.unreachable;
     await sleep(50);

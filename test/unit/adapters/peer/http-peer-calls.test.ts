@@ -8,6 +8,7 @@ import { HttpPeerCalls } from '#adapters/peer/http-peer-calls.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { PeerCallError } from '#server/peers/peer-transport.ts';
 import { freePort } from '../../../support/free-port.ts';
+import { ManualTimers } from '../../../support/manual-clock.ts';
 import { CLUSTER, RecordingHandler, TestNode, stopAll } from './support/node.ts';
 
 const MEMBER: Member = {
@@ -55,7 +56,8 @@ class RespondingHandler extends RecordingHandler {
 }
 
 describe('peer calls', () => {
-  const calls = new HttpPeerCalls({ clock: new NodeClock(), clusterId: CLUSTER, dialMs: 300, responseMs: 300 });
+  const clock = new ManualTimers();
+  const calls = new HttpPeerCalls({ clock, clusterId: CLUSTER, dialMs: 300, responseMs: 300 });
   const cleanups: (() => void)[] = [];
 
   afterEach(async () => {
@@ -95,9 +97,7 @@ describe('peer calls', () => {
     const { urls, handler } = await member();
     const keys = Array.from({ length: 5 }, () => new Uint8Array(1 << 20));
     handler.leaseTimeToLive = ({ ID }) => Promise.resolve({ header: undefined, ID, TTL: 20, grantedTTL: 30, keys });
-    const slowCalls = new HttpPeerCalls({ clock: new NodeClock(), clusterId: CLUSTER, responseMs: 20_000 });
-    cleanups.push(() => slowCalls.close());
-    expect((await slowCalls.leaseTimeToLive(urls, { ID: 5n, keys: true })).keys.length).toBe(5);
+    expect((await calls.leaseTimeToLive(urls, { ID: 5n, keys: true })).keys.length).toBe(5);
   });
 
   test.for<[EtcdErrorName, (urls: string[]) => Promise<unknown>]>([
@@ -146,6 +146,7 @@ describe('peer calls', () => {
   ])('reject %s', async ([, status, body]) => {
     const server = createServer((_, response) => {
       if (status > 0) response.writeHead(status, { 'X-Etcd-Cluster-ID': '1' }).end(body);
+      else clock.advance(300);
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     cleanups.push(() => {

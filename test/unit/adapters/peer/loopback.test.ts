@@ -2,13 +2,13 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { MessageType } from '#core/gen/raftpb.ts';
 import { isLocalMessage, newMessage } from '#core/raft/messages.ts';
-import { PATIENT, append, heartbeat, startPair, stopAll, expectSoon } from './support/node.ts';
+import { append, heartbeat, startPair, stopAll, expectSoon } from './support/node.ts';
 
 afterEach(stopAll);
 
 describe('Raft messages between two transports', () => {
   test('of every type arrive unchanged', async () => {
-    const [a, b] = await startPair({ transport: { timing: PATIENT } });
+    const [a, b] = await startPair();
     const types = Object.values(MessageType).filter((type) => !isLocalMessage(type) && type !== MessageType.MsgSnap);
     const sent = types.map((type) => ({
       ...newMessage(type, b.id),
@@ -31,7 +31,7 @@ describe('Raft messages between two transports', () => {
   });
 
   test('keep their order within a stream', async () => {
-    const [a, b] = await startPair({ transport: { timing: PATIENT } });
+    const [a, b] = await startPair();
     for (let i = 0; i < 2000; i++) {
       a.transport.send([append(a.id, b.id, i, new Uint8Array(i % 300)), heartbeat(a.id, b.id, i)]);
       if (i % 500 === 0) await expectSoon(() => b.handler.received.length > i);

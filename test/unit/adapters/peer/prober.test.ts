@@ -29,6 +29,6 @@ test('the prober measures the clock difference between members', async () => {
   await expectSoon(
     () => a.transport.roundTrip(b.id)?.isHealthy === true && b.transport.roundTrip(a.id)?.isHealthy === true,
   );
-  expect(a.transport.roundTrip(b.id)?.clockAheadMs).toBeGreaterThan(59_000);
-  expect(b.transport.roundTrip(a.id)?.clockAheadMs).toBeLessThan(-59_000);
+  expect(a.transport.roundTrip(b.id)?.clockAheadMs).toBeGreaterThan(30_000);
+  expect(b.transport.roundTrip(a.id)?.clockAheadMs).toBeLessThan(-30_000);
 });

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { MessageType, type Message } from '#core/gen/raftpb.ts';
 import { newMessage } from '#core/raft/messages.ts';
 import type { OutgoingSnapshot } from '#server/peers/peer-transport.ts';
-import { PATIENT, TestNode, connect, sleep, startPair, stopAll, expectSoon } from './support/node.ts';
+import { connect, expectSoon, sleep, startPair, stopAll, TestNode, TIMING } from './support/node.ts';
 
 afterEach(stopAll);
 
@@ -53,7 +53,7 @@ describe('a snapshot transfer', () => {
   test.for([[0], [1], [70_000], [20_000_000]])(
     'of %d bytes arrives complete, after its Raft message',
     async ([size = 0]) => {
-      const [a, b] = await startPair({ transport: { timing: PATIENT } });
+      const [a, b] = await startPair();
       const source = database(size);
       const message = snapshotMessage(a.id, b.id);
       a.transport.sendSnapshot(message, source);
@@ -71,7 +71,7 @@ describe('a snapshot transfer', () => {
   );
 
   test('of a database image is rejected by a receiver that cannot authenticate the sender', async () => {
-    const [a, b] = await startPair({ transport: { timing: PATIENT } });
+    const [a, b] = await startPair();
     const source = { ...database(10), isImage: true };
     a.transport.sendSnapshot(snapshotMessage(a.id, b.id), source);
     await expectSoon(() => a.handler.snapshotReports.length === 1);
@@ -79,7 +79,7 @@ describe('a snapshot transfer', () => {
   });
 
   test('does not delay other messages', async () => {
-    const [a, b] = await startPair({ transport: { timing: PATIENT } });
+    const [a, b] = await startPair();
     let release = (): void => {};
     const held = new Promise<void>((resolve) => (release = resolve));
     const source = sourceOf(2, async function* () {
@@ -98,7 +98,7 @@ describe('a snapshot transfer', () => {
   });
 
   test('reads from the source only as fast as the receiver consumes it', async () => {
-    const [a, b] = await startPair({ transport: { timing: PATIENT } });
+    const [a, b] = await startPair();
     let release = (): void => {};
     const held = new Promise<void>((resolve) => (release = resolve));
     b.handler.onSnapshot = async (_, chunks) => {
@@ -158,10 +158,10 @@ describe('a snapshot transfer', () => {
   });
 
   test('is aborted by the receiver if the sender stalls', async () => {
-    const [a, b] = await startPair();
+    const [a, b] = await startPair({ transport: { timing: { ...TIMING, snapshotStallMs: 2000 } } });
     const source = sourceOf(2, async function* () {
       yield Uint8Array.of(1);
-      await sleep(1500);
+      await expectSoon(() => b.metrics.get('receive failures', 'a') === 1);
       yield Uint8Array.of(2);
     });
     b.handler.onSnapshot = async (_, chunks) => {
@@ -174,7 +174,7 @@ describe('a snapshot transfer', () => {
   });
 
   test('is aborted by the sender if the receiver stalls', async () => {
-    const [a, b] = await startPair();
+    const [a, b] = await startPair({ transport: { timing: { ...TIMING, snapshotStallMs: 300 } } });
     b.handler.onSnapshot = () => new Promise(() => {});
     const source = database(100_000_000);
     a.transport.sendSnapshot(snapshotMessage(a.id, b.id), source);
@@ -184,7 +184,7 @@ describe('a snapshot transfer', () => {
   });
 
   test('fails immediately if another one to that peer is running, which continues', async () => {
-    const [a, b] = await startPair({ transport: { timing: PATIENT } });
+    const [a, b] = await startPair();
     const first = database(5_000_000);
     const second = database(10);
     a.transport.sendSnapshot(snapshotMessage(a.id, b.id), first);

@@ -1,7 +1,9 @@
 import { PassThrough } from 'node:stream';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { startProgress } from '#adapters/platform/progress.ts';
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
 
 function terminal(isTTY: boolean): { stream: NodeJS.WriteStream; written: () => string } {
   const stream = Object.assign(new PassThrough(), { isTTY, columns: 80, cursorTo: () => true, clearLine: () => true });
@@ -14,11 +16,11 @@ test('shows a progress bar on a terminal after a short delay', async () => {
   const { stream, written } = terminal(true);
   const progress = await startProgress('Restoring', stream);
   progress.update(0.1);
-  await sleep(10);
+  await vi.advanceTimersByTimeAsync(10);
   expect(written()).toBe('');
-  await sleep(600);
+  await vi.advanceTimersByTimeAsync(600);
   progress.update(0.5);
-  await sleep(200);
+  await vi.advanceTimersByTimeAsync(200);
   progress.update(0.75);
   progress.stop();
   expect(written()).toContain('Restoring');
@@ -28,7 +30,7 @@ test('shows a progress bar on a terminal after a short delay', async () => {
 test('prints nothing if the output is not a terminal', async () => {
   const { stream, written } = terminal(false);
   const progress = await startProgress('Restoring', stream);
-  await sleep(600);
+  await vi.advanceTimersByTimeAsync(600);
   progress.update(0.5);
   progress.stop();
   expect(written()).toBe('');

@@ -1,6 +1,6 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
-import { WireError } from '#core/base/wire.ts';
+import { WireError, WireReader } from '#core/base/wire.ts';
 import {
   decodeTxnRequest,
   encodePutRequest,
@@ -67,12 +67,13 @@ describe('the size check of a txn before decoding', () => {
     expect(() => check({ success: many, failure: many })).toThrow(TOO_MANY);
   });
 
-  it('quickly rejects a million empty operations', () => {
+  it('rejects a million empty operations without reading them all', () => {
     const bytes = Buffer.alloc(2_000_000);
     for (let i = 0; i < bytes.length; i += 2) bytes[i] = 0x12;
-    const startMs = performance.now();
+    const tag = vi.spyOn(WireReader.prototype, 'tag');
+    onTestFinished(() => tag.mockRestore());
     expect(() => checkTxnSize(bytes, OPS_MAX)).toThrow(TOO_MANY);
-    expect(performance.now() - startMs).toBeLessThan(500);
+    expect(tag).toHaveBeenCalledTimes(OPS_MAX + 1);
   });
 
   it('rejects an operation with an excessive number of fields', () => {

@@ -102,7 +102,7 @@ test.runIf(flock)('a directory whose database is locked by etcd is refused until
     await exited;
   }
   // Its child, which shares the lock, is killed with it but may take a moment longer to be gone.
-  await expect.poll(() => flockHolder(join(snap, 'db')), { timeout: 5000, interval: 5 }).toBeUndefined();
+  await expect.poll(() => flockHolder(join(snap, 'db')), { interval: 5 }).toBeUndefined();
   lockDirectory(dir).release();
 });
 

@@ -1,13 +1,8 @@
 /** The hub's cost per put. The bounds are ten times what a slow machine needs; the figures are printed. */
 import { describe, expect, it } from 'vitest';
 import type { WatchSink } from '#core/watch/ports.ts';
+import { cpuMs } from '../../../support/cpu-time.ts';
 import { bytes, createRequest, World } from './world.ts';
-
-/** CPU time of this process, which unlike wall time is not affected by other load. */
-const cpuMs = (): number => {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1000;
-};
 
 interface CountingSink extends WatchSink {
   sent: number;
@@ -69,12 +64,11 @@ describe('notifying watchers of one put stays within its CPU budget', () => {
       1,
       200,
     ],
-  ] as const)('%s', (name, ranges, perStream, matches, limitUs) => {
+  ] as const)('%s', (_, ranges, perStream, matches, limitUs) => {
     const world = new World();
     const sink = watch(world, ranges, perStream);
     const puts = matches > 1 ? 100 : 2000;
     const us = measure(world, puts);
-    console.log(`notify, ${name}: ${us.toFixed(1)} us`);
     expect(sink.sent).toBe(matches * (2 * puts + 1));
     expect(us).toBeLessThan(limitUs);
   });
@@ -88,17 +82,8 @@ describe('notifying watchers of one put stays within its CPU budget', () => {
       world.hub.openStream(sink).request(createRequest(range));
     }
     const started = cpuMs();
-    let slices = 0;
-    let longestMs = 0;
-    for (let more = true; more; slices++) {
-      const begun = cpuMs();
-      more = world.hub.catchUp(512);
-      longestMs = Math.max(longestMs, cpuMs() - begun);
-    }
+    while (world.hub.catchUp(512));
     const ms = cpuMs() - started;
-    console.log(
-      `catch-up of 10,000 watchers by 5,000 revisions: ${ms.toFixed(0)} ms, ${slices} slices, longest ${longestMs.toFixed(1)} ms`,
-    );
     expect(world.hub.stats.slowWatchers).toBe(0);
     expect(world.hub.stats.eventsSent).toBeGreaterThan(10_000 * 4900);
     expect(ms).toBeLessThan(10_000);

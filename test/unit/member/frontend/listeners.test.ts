@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { parseUrlAddress } from '#adapters/config/url-address.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { Listeners } from '#member/frontend/listeners.ts';
+import { settle } from '../../../support/until.ts';
 
 const quiet = { debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
 let listeners: Listeners;
@@ -25,7 +25,7 @@ async function client(): Promise<Socket> {
   const socket = connect(listeners.clientPorts[0] ?? 0, '127.0.0.1');
   await once(socket, 'connect');
   socket.write('GET /health HTTP/1.1\r\n\r\n');
-  await sleep(50);
+  await settle();
   return socket;
 }
 
@@ -45,7 +45,7 @@ test('a connection reset during startup causes no uncaught exception, and other 
   const reset = await client();
   const remaining = await client();
   reset.resetAndDestroy();
-  await sleep(100);
+  await settle();
   process.off('uncaughtException', note);
   expect(uncaught).toEqual([]);
   const accepted = open();

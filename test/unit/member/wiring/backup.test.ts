@@ -12,6 +12,7 @@ import type { RootLogger } from '#adapters/observability/logger.ts';
 import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
+import { settle } from '../../../support/until.ts';
 
 /** A separate file system on nearly every Linux system. */
 const MEMORY_DISK = '/dev/shm';
@@ -44,7 +45,7 @@ beforeEach(() => {
 afterEach(() => rmSync(dir, { recursive: true }));
 
 /** Starts a member with its data in `dir`, and returns the warnings logged once the destination was checked. */
-async function warningsFor(backupDir: string): Promise<string[]> {
+async function warningsFor(backupDir: string, expected = 0): Promise<string[]> {
   const command = parseCommandLine(
     [`--data-dir=${dir}`, `--backup-to=${pathToFileURL(backupDir).href}`],
     {},
@@ -62,7 +63,8 @@ async function warningsFor(backupDir: string): Promise<string[]> {
   const writer = backup?.makeWriter(follower);
   // The archive responds in request order.
   await backup?.list(new AbortController().signal).catch(() => []);
-  await new Promise((resolve) => void setTimeout(resolve, 20));
+  await settle();
+  await expect.poll(() => warnings.length).toBeGreaterThanOrEqual(expected);
   await writer?.stop();
   return warnings;
 }
@@ -71,8 +73,8 @@ test('warns if the backup is on the same disk as the data, whether or not its fo
   const warning = expect.stringContaining('is its volume mounted?') as string;
   const mountPoint = join(dir, 'mnt');
   mkdirSync(mountPoint);
-  expect(await warningsFor(mountPoint)).toEqual([warning]);
-  expect(await warningsFor(join(mountPoint, 'prod'))).toEqual([warning, warning]);
+  expect(await warningsFor(mountPoint, 1)).toEqual([warning]);
+  expect(await warningsFor(join(mountPoint, 'prod'), 2)).toEqual([warning, warning]);
 });
 
 test('does not warn if the backup is on another disk', async (context) => {

@@ -118,7 +118,7 @@ test('a member with data starts while the API server refuses requests, and is re
   await record.add({ ...log, hardState: { ...log.hardState, term: 2 } });
   expect(data).toBeUndefined();
   refusals = 0;
-  await expect.poll(() => data, { timeout: 15_000 }).toHaveProperty('pod-0');
+  await expect.poll(() => data).toHaveProperty('pod-0');
 });
 
 test('a running member refills an emptied ConfigMap with itself and the peers that have already run', async () => {
@@ -126,7 +126,7 @@ test('a running member refills an emptied ConfigMap with itself and the peers th
   const members = log.members.map((each) => ({ ...each, clientURLs: each.name === 'pod-1' ? ['url'] : [] }));
   await record.add({ ...log, cluster: { members: () => members } });
   data = undefined;
-  await expect.poll(() => Object.keys(data ?? {}), { timeout: 15_000 }).toEqual(['pod-0', 'pod-1']);
+  await expect.poll(() => Object.keys(data ?? {})).toEqual(['pod-0', 'pod-1']);
 });
 
 test('using the ConfigMap outside a pod fails with an error that names KUBERNETES_SERVICE_HOST', () => {

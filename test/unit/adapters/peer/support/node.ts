@@ -16,32 +16,26 @@ import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import type { MemberProgress, PeerHandler, PeerVersions } from '#server/peers/peer-transport.ts';
 import { newMessage } from '#core/raft/messages.ts';
+import { settle, WAIT_MS } from '../../../../support/until.ts';
 
 export const CLUSTER = 0xc1n;
+/** Longer than any test. */
+export const NEVER_MS = 600_000;
 
-/** Timeouts short enough for a test to reach them. */
-export const FAST: PeerTiming = {
-  lookupMs: 5000,
-  dialMs: 500,
-  handshakeMs: 500,
-  readMs: 300,
-  writeMs: 300,
+/** Short intervals, and timeouts that a busy machine does not reach. A test of a timeout shortens that one. */
+export const TIMING: PeerTiming = {
+  lookupMs: NEVER_MS,
+  dialMs: NEVER_MS,
+  handshakeMs: NEVER_MS,
+  readMs: NEVER_MS,
+  writeMs: NEVER_MS,
   heartbeatMs: 50,
   redialMs: 10,
   probeMs: 50,
-  responseMs: 500,
-  snapshotStallMs: 300,
-  snapshotResponseMs: 1000,
+  responseMs: NEVER_MS,
+  snapshotStallMs: NEVER_MS,
+  snapshotResponseMs: NEVER_MS,
   lingerMs: 100,
-};
-
-/** For tests in which nothing may be lost, however busy the machine is. */
-export const PATIENT: PeerTiming = {
-  ...FAST,
-  readMs: 10_000,
-  writeMs: 10_000,
-  snapshotStallMs: 10_000,
-  responseMs: 10_000,
 };
 
 /** Records every call. */
@@ -190,7 +184,7 @@ export class TestNode {
       listenUrls: [`http://127.0.0.1:${port}`],
       clock: new NodeClock(),
       logger: silentLogger,
-      timing: FAST,
+      timing: TIMING,
       metrics: this.metrics,
       ...options.transport,
     });
@@ -239,10 +233,10 @@ export function connect(a: TestNode, b: TestNode): void {
 /** Waits until both streams are up in both directions. */
 export async function settled(a: TestNode, b: TestNode): Promise<void> {
   await expectSoon(() => a.transport.activeSince(b.id) !== undefined && b.transport.activeSince(a.id) !== undefined);
-  await sleep(30);
+  await settle();
 }
 
-export async function expectSoon(condition: () => boolean, timeoutMs = 5000): Promise<void> {
+export async function expectSoon(condition: () => boolean, timeoutMs = WAIT_MS): Promise<void> {
   const deadline = Date.now() + timeoutMs;
   while (!condition()) {
     if (Date.now() > deadline) throw new Error(`not within ${timeoutMs} ms: ${condition.toString()}`);

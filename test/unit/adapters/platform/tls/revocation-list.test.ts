@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DerError } from '#adapters/platform/tls/der-reader.ts';
 import { parseRevocationLists, serialKey } from '#adapters/platform/tls/revocation-list.ts';
 import { type Authority, CertificateFolder } from '../../../../support/certificates.ts';
+import { cpuMs } from '../../../../support/cpu-time.ts';
 
 const folder = new CertificateFolder();
 let ca: Authority;
@@ -106,11 +107,11 @@ test('100,000 serial numbers are parsed quickly', () => {
   const revoked = sequence(Buffer.concat(Array.from({ length: 100_000 }, (_, i) => entry(i))));
   const signed = sequence(Buffer.concat([sequence(Buffer.of()), sequence(Buffer.of()), TIME, revoked]));
   const list = sequence(Buffer.concat([signed, sequence(Buffer.of()), Buffer.of(0x03, 0x01, 0x00)]));
-  const startMs = performance.now();
+  const startMs = cpuMs();
   const serials = parseRevocationLists(list);
   expect(serials.size).toBe(100_000);
   expect(serials.has('10000007')).toBe(true);
-  expect(performance.now() - startMs).toBeLessThan(5000);
+  expect(cpuMs() - startMs).toBeLessThan(5000);
 });
 
 const TIME = Buffer.concat([Buffer.of(0x17, 13), Buffer.from('260101000000Z')]);
