@@ -35,7 +35,7 @@ if have_all "$bin"; then
 fi
 for tool in apt-get apt-cache dpkg-deb; do
   command -v "$tool" >/dev/null ||
-    fail "needs $tool (a Debian-like machine); put etcd, etcdctl and etcdutl 3.5 somewhere and set ETCD_BIN_DIR to that folder"
+    fail "needs $tool (a Debian-like machine); unpack a release from https://github.com/etcd-io/etcd/releases, and set ETCD_BIN_DIR to its folder"
 done
 [ -r "$keyring" ] || fail "needs $keyring (package debian-archive-keyring), or ETCD_BIN_DIR"
 
@@ -59,6 +59,8 @@ apt_options=(
   -o "Dir::Cache=$cache/apt/cache"
   -o "APT::Sandbox::User="
   -o "Acquire::Languages=none"
+  # Without a network, fail within seconds.
+  -o "Acquire::Retries=1"
 )
 
 for suite in "${suites[@]}"; do
@@ -78,6 +80,8 @@ for suite in "${suites[@]}"; do
   (cd "$cache/debs" && apt-get "${apt_options[@]}" -qq download "etcd-server=$version" "etcd-client=$version")
   rm -rf "$cache/unpacked" "$cache/usr"
   for package in "$cache"/debs/*.deb; do dpkg-deb -x "$package" "$cache/unpacked"; done
+  # The programs may need a newer C library than this machine has.
+  "$cache/unpacked/usr/bin/etcd" --version >/dev/null || continue
   # Move in one step, so that a partial extraction never looks complete.
   mv "$cache/unpacked/usr" "$cache/usr"
   rm -rf "$cache/unpacked" "$cache/debs" "$cache/apt"

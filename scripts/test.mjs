@@ -17,13 +17,12 @@ ensureGenerated();
 ensureBundle();
 
 const fetched = spawnSync('bash', [join(root, 'scripts', 'fetch-etcd.sh')], { cwd: root, stdio: ['ignore', 2, 2] });
-if (fetched.status !== 0) {
-  say('could not download etcd (scripts/fetch-etcd.sh): the tests against it are skipped, and say so');
-  if (process.env.CI === 'true') process.exit(1);
-}
+// Tests that lack etcd say so themselves. A wrong ETCD_BIN_DIR must not select another etcd.
+if (fetched.status !== 0 && process.env.ETCD_BIN_DIR) process.exit(1);
+if (fetched.status !== 0) say('could not download etcd; the tests use one on the PATH, if there is one');
 
 const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
 // Test the bundle that `npm start` runs. It also starts three times as fast as the sources.
-const env = { TEST_SUITE: 'short', QUORATE_COMMAND: JSON.stringify(serverCommand), ...serverEnvironment };
+const env = { QUORATE_COMMAND: JSON.stringify(serverCommand), ...serverEnvironment };
 const { status } = spawnSync(node, [vitest, 'run', ...process.argv.slice(2)], { cwd: root, stdio: 'inherit', env });
 process.exitCode = status ?? 1;

@@ -1,88 +1,39 @@
-/**
- * Splits the tests into two suites. `npm run test:long` runs the files whose path below test/ starts with one of these
- * prefixes, and `npm test` runs all others. Keep `npm test` at about 5 minutes on 2 cores.
- *
- * Files start in this order. List the longest first, so that no core idles at the end.
- */
-export const LONG: readonly string[] = [
-  'faults/crash',
-  'sim/mutations',
-  'sim/sim',
-  'faults/damage',
-  'production/',
-  'integration/storage/damaged-data',
-  'integration/cluster/etcdctl-cluster',
-  'integration/cluster-commands/',
-  'faults/scenarios',
-  'faults/rounds',
-  'integration/etcd/migration',
-  'integration/cluster/snapshot-catchup',
-  'integration/metrics/',
-  'integration/storage/disk-',
-  'integration/storage/repair-safety',
-  'integration/cluster/operations',
-  'faults/operators',
-  'faults/backup',
-  'integration/backup/',
-  'attack/',
-  'differential/',
-  'k8s/apiserver/model',
-  'k8s/compliance/',
-  'sim/backup',
-  'integration/network/client-connection',
-  'integration/storage/corruption',
-  'integration/cluster/discovery',
-  'integration/doctor',
-  'doctor/',
-  'integration/commands/documented-commands',
-  'integration/etcd/downgrade',
-  'integration/cluster/emptied-member',
-  'integration/etcd/etcd-data',
-  'integration/cluster/force-new-cluster',
-  'integration/releases/format-upgrade',
-  'integration/api/large-delete',
-  'integration/cluster/member-data-loss',
-  'integration/etcd/mixed-cluster',
-  'integration/commands/offline-directory',
-  'integration/network/peer-tls',
-  'integration/releases/previous-release',
-  'integration/api/reader-threads',
-  'integration/cluster/reconfiguration',
-  'integration/cluster/restored-cluster',
-  'integration/commands/snapshot-',
-  'integration/api/snapshot-stream',
-  'integration/api/space',
-  'integration/etcd/to-etcd',
-  'integration/etcd/way-back',
-  'integration/observability/ui',
-  'integration/commands/undo',
-  'integration/releases/upgrade',
-  'integration/commands/usage',
-  'unit/member/bootstrap/start-plan',
-  'conformance/backend/',
-  'conformance/api/range-stream',
-  'conformance/object-store/s3',
-  'property/storage/',
-  'property/watch/',
-  'integration/storage/address-space-limit',
-  'integration/api/auth',
-  'integration/network/client-tls',
-  'integration/storage/database-errors',
-  'integration/releases/earlier-releases',
-  'integration/process/embedding',
-  'integration/etcd/etcd-3-8',
-  'integration/api/etcdctl',
-  'integration/cluster/local-cluster',
-  'integration/commands/reading-commands',
-  'integration/storage/refused-data',
-  'integration/storage/slow-disk',
-  'integration/storage/storage-thread',
-  'integration/observability/tracing',
-  'unit/adapters/backup/clock-jumps',
-  'unit/member/migrate/etcd-data',
-];
+/** The suites, each a vitest project. A test file's folder or suffix selects its suite (docs/internals/testing.md). */
 
-/** The position in LONG of a test file, given relative to the repository; -1 for a file of the short suite. */
-export function longRank(path: string): number {
-  return LONG.findIndex((prefix) => path.startsWith(`test/${prefix}`));
+export interface Suite {
+  readonly include: string[];
+  readonly exclude?: string[];
+  readonly env?: Record<string, string>;
+  /** False if the tests leave no state in their process, so that the files can share loaded modules. */
+  readonly isolate?: boolean;
+}
+
+const folder = (name: string): string => `test/${name}/**/*.test.ts`;
+const suffix = (name: string): string => `test/**/*.${name}.test.ts`;
+const NOT_SHORT = ['long', 'plane'].map(suffix);
+
+export const SUITES: Readonly<Record<string, Suite>> = {
+  short: {
+    include: ['test/**/*.test.ts'],
+    exclude: [...NOT_SHORT, ...['unit', 'package', 'docker', 'kind', 'systemd'].map(folder)],
+    env: { TEST_SWEEPS: 'sampled' },
+    isolate: false,
+  },
+  unit: { include: [folder('unit')], exclude: NOT_SHORT, env: { TEST_SWEEPS: 'sampled' }, isolate: false },
+  long: { include: ['long', 'sweep'].map(suffix) },
+  'control-plane': { include: [suffix('plane')] },
+  package: { include: [folder('package')] },
+  docker: { include: [folder('docker')] },
+  kind: { include: [folder('kind')] },
+  systemd: { include: [folder('systemd')] },
+};
+
+/** The suites whose files need no script to set them up. */
+const PLAIN = ['short', 'unit', 'long', 'control-plane'];
+
+/** The suites that run for a value of TEST_SUITE. A path on the command line selects files from all plain suites. */
+export function chosenSuites(name: string, hasPaths: boolean): string[] {
+  if (!(name in SUITES)) throw new Error(`TEST_SUITE=${name}: must be one of ${Object.keys(SUITES).join(', ')}`);
+  if (hasPaths && PLAIN.includes(name)) return PLAIN;
+  return name === 'short' ? ['short', 'unit'] : [name];
 }

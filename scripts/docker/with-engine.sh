@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a command with a Docker engine, and with the Dockerfile's base image in it:
 #
-#   scripts/docker/with-engine.sh npm run -s unit -- test/docker
+#   scripts/docker/with-engine.sh npm run -s unit -- --project=docker
 #
 # A running engine is used. Otherwise, as root on Debian, the script installs docker.io, starts a private engine, and stops it
 # after the command. If no engine is available, the script fails with CI=true. Without it, the command runs with

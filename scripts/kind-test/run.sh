@@ -24,8 +24,7 @@ else
     files+=("test/kind/$1.test.ts")
     shift
   done
-  # A scenario's steps share a cluster, so a failed step cannot be retried.
-  command=(env TEST_REPORTER=verbose npm run -s unit -- "${files[@]:-test/kind/}" --no-file-parallelism --retry=0 "$@")
+  command=(env TEST_SUITE=kind TEST_REPORTER=verbose npm run -s unit -- "${files[@]:-test/kind/}" --no-file-parallelism "$@")
 fi
 
 [ "$(uname -sm)" = 'Linux x86_64' ] || unavailable 'these tests need Linux on x86-64'

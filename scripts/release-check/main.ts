@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { TestTally } from '../../test/support/test-tally.ts';
+import type { TestTally } from '../../test/support/summary-reporter.ts';
 import { PARTS, type Part } from './parts.ts';
 import { exitStatus, resultOf, summary, type PartResult } from './report.ts';
 

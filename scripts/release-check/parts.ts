@@ -26,14 +26,36 @@ function programsIn(variable: string, ...programs: string[]): NonNullable<Part['
 
 const etcd = programsIn('ETCD_BIN_DIR', 'etcd', 'etcdctl', 'etcdutl');
 
+/** Adds the tests that run only etcd, and runs the campaigns at full length. */
+const FULL = { TARGET: 'both', TEST_LENGTH: 'full' };
+
 export const PARTS: readonly Part[] = [
-  { name: 'short', summary: 'The short suite against the etcd in ETCD_BIN_DIR', script: ['test'], missing: etcd },
+  {
+    name: 'short',
+    summary: 'The short suite against the etcd in ETCD_BIN_DIR',
+    script: ['test'],
+    env: FULL,
+    missing: etcd,
+  },
   {
     name: 'long',
-    summary: 'The long suite against the etcd in ETCD_BIN_DIR, with 200 crash rounds',
+    summary: 'The long suite against the etcd in ETCD_BIN_DIR, with the campaigns at full length',
     script: ['test:long'],
-    env: { ROUNDS: '200', QUORATE_KILL_EVERY_STEP: '1' },
+    env: { ...FULL, QUORATE_KILL_EVERY_STEP: '1' },
     missing: etcd,
+  },
+  {
+    name: 'etcd-3.5',
+    summary: "The API tests' expectations on Debian's etcd 3.5",
+    script: ['test', 'test/conformance'],
+    env: { TARGET: 'etcd', ETCD_BIN_DIR: '' },
+  },
+  {
+    name: 'etcd-3.8',
+    summary: 'Data and mixed clusters of the etcd in ETCD_3_8_BIN_DIR',
+    script: ['test', 'test/integration/etcd/etcd-3-8'],
+    env: { ETCD_BIN_DIR: process.env['ETCD_3_8_BIN_DIR'] },
+    missing: programsIn('ETCD_3_8_BIN_DIR', 'etcd', 'etcdctl', 'etcdutl'),
   },
   {
     name: 'migration',
@@ -52,15 +74,7 @@ export const PARTS: readonly Part[] = [
   {
     name: 'control-plane',
     summary: 'The compliance suite, several stores, undo and the chart on a real control plane',
-    script: [
-      'test',
-      'own-plane.test.ts',
-      'several-stores.test.ts',
-      'undo-control-plane.test.ts',
-      'cluster-commands/api-server',
-      'test/k8s/chart.test.ts',
-      '--maxWorkers=1',
-    ],
+    script: ['plane:test'],
     missing: programsIn('KUBEBUILDER_ASSETS', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl'),
   },
   {

@@ -1,5 +1,5 @@
 /** Turns the results of the parts into the release check's summary and exit status. */
-import type { TestTally } from '../../test/support/test-tally.ts';
+import type { TestTally } from '../../test/support/summary-reporter.ts';
 
 export interface PartResult {
   readonly name: string;

@@ -5,9 +5,10 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { AuthClient, type Permission } from '../support/auth-client.ts';
+import { ETCD, lacks } from '../support/needs.ts';
 import { startQuorate } from '../support/quorate-process.ts';
 import { RawClient, RpcError } from '../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD, startEtcd } from '../support/real-etcd.ts';
+import { startEtcd } from '../support/real-etcd.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 
 /** AUTH_SEED and AUTH_OPS select a different run. */
@@ -238,10 +239,7 @@ function withoutHeaders({ keys, ...rest }: Record<string, unknown>): object {
   return { ...rest, keys: sorted };
 }
 
-const reason = etcdBinDir() === undefined ? NO_ETCD : undefined;
-if (reason !== undefined) console.info(`skipped: comparison of authentication with etcd: ${reason}`);
-
-describe.skipIf(reason !== undefined)('random auth changes and requests', () => {
+describe.skipIf(lacks(ETCD))('random auth changes and requests', () => {
   let sides: Side[] = [];
 
   afterEach(async () => {

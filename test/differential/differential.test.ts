@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { ETCD, lacks } from '../support/needs.ts';
 import { withBundle } from '../support/quorate-process.ts';
-import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import type { Operation } from './operation.ts';
 import { caseText, generate, type Pair, replay, shrinkFailure } from './session.ts';
 
@@ -12,9 +12,6 @@ import { caseText, generate, type Pair, replay, shrinkFailure } from './session.
 const SEED = Number(process.env['SEED'] ?? 1);
 const OPS = Number(process.env['OPS'] ?? 2_000);
 const REGRESSIONS = join(import.meta.dirname, 'regressions');
-
-const reason = etcdBinDir() === undefined ? NO_ETCD : undefined;
-if (reason !== undefined) console.info(`skipped: comparison with a real etcd: ${reason}`);
 
 const ROOT = join(import.meta.dirname, '../..');
 const SLICED_QUORATE = [
@@ -33,7 +30,7 @@ async function expectNoDifference(pair: Pair, count: number, restarts: boolean):
   return expect.fail(`seed ${SEED}: ${small.error.message}\n${caseText(`seed ${SEED}`, small.operations)}`);
 }
 
-describe.skipIf(reason !== undefined)('the same random operations', () => {
+describe.skipIf(lacks(ETCD))('the same random operations', () => {
   it(
     'give the same results on two etcd servers, so the comparison has no false positives',
     { timeout: 120_000 },

@@ -4,11 +4,12 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { lacks } from '../support/needs.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { until } from '../support/until.ts';
 import { ContainerCluster, type ContainerMember } from './support/container-cluster.ts';
 import { type Contender, ElectionContender, KUBERNETES_TIMES, LeaseContender } from './support/contender.ts';
-import { image, isLong, NO_ENGINE } from './support/engine.ts';
+import { image, isLong, ENGINE } from './support/engine.ts';
 import { Holders } from './support/holders.ts';
 
 /** The proportions of Kubernetes' defaults, which the long tests use. */
@@ -19,7 +20,7 @@ const FAILOVER_MS = 15_000;
 /** A margin on top of the lease for a busy machine, a Raft election and a contender's retry interval. */
 const SLACK_MS = 8000;
 
-describe.skipIf(NO_ENGINE !== undefined)(
+describe.skipIf(lacks(ENGINE))(
   'client leader election on three members in containers',
   { timeout: isLong ? 600_000 : 180_000 },
   () => {

@@ -7,15 +7,16 @@ import { GenericContainer, type StartedTestContainer, Wait } from 'testcontainer
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ensurePki } from '../../scripts/kind/pki.ts';
 import { http } from '../support/http.ts';
+import { ETCD, lacks } from '../support/needs.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD, startEtcd } from '../support/real-etcd.ts';
+import { startEtcd } from '../support/real-etcd.ts';
 import { text } from '../support/values.ts';
-import { docker, image, inspect, NO_ENGINE } from './support/engine.ts';
+import { docker, image, inspect, ENGINE } from './support/engine.ts';
 
 const SIZE_MAX_MB = 170;
 const HEALTHY_MS = 60_000;
 
-describe.skipIf(NO_ENGINE !== undefined)('the container image', { timeout: 120_000 }, () => {
+describe.skipIf(lacks(ENGINE))('the container image', { timeout: 120_000 }, () => {
   let tag = '';
 
   beforeAll(async () => {
@@ -110,10 +111,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the container image', { timeout: 120_0
     }
   });
 
-  const hasEtcd = etcdBinDir() !== undefined;
-  if (!hasEtcd) console.warn(`skipped: ${NO_ETCD}`);
-
-  describe.skipIf(!hasEtcd)("in place of kubeadm's etcd", () => {
+  describe.skipIf(lacks(ETCD))("in place of kubeadm's etcd", () => {
     const name = `quorate-kubeadm-${randomUUID()}`;
     let dir = '';
 

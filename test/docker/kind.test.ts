@@ -12,8 +12,9 @@ import { promisify } from 'node:util';
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
+import { lacks } from '../support/needs.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { docker, image, inspect, NO_ENGINE } from './support/engine.ts';
+import { docker, image, inspect, ENGINE } from './support/engine.ts';
 
 const REPO = join(import.meta.dirname, '../..');
 const NAME = `kind-test-${randomInt(1_000_000)}`;
@@ -29,7 +30,7 @@ case "$(basename "$0") $1 $2" in
 esac
 `;
 
-describe.skipIf(NO_ENGINE !== undefined)(
+describe.skipIf(lacks(ENGINE))(
   'kind-up and kind-down, with real members and stubs for kind and kubectl',
   { timeout: 180_000 },
   () => {

@@ -4,12 +4,13 @@
  */
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { docker, image, NO_ENGINE } from './support/engine.ts';
+import { docker, image, ENGINE } from './support/engine.ts';
 import { podArguments, RESTRICTIONS } from './support/pods.ts';
+import { lacks } from '../support/needs.ts';
 
 const PODS = ['quorate-0', 'quorate-1', 'quorate-2'];
 
-describe.skipIf(NO_ENGINE !== undefined)('the pods of the StatefulSet', { timeout: 120_000 }, () => {
+describe.skipIf(lacks(ENGINE))('the pods of the StatefulSet', { timeout: 120_000 }, () => {
   const network = `statefulset-${randomUUID()}`;
   const containerOf = (pod: string): string => `${network}-${pod}`;
 

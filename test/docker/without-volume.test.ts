@@ -4,12 +4,13 @@
  */
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { docker, image, NO_ENGINE } from './support/engine.ts';
+import { docker, image, ENGINE } from './support/engine.ts';
 import { podArguments, RESTRICTIONS } from './support/pods.ts';
+import { lacks } from '../support/needs.ts';
 
 const ROUNDS = 3;
 
-describe.skipIf(NO_ENGINE !== undefined)('a pod without a volume', { timeout: 180_000 }, () => {
+describe.skipIf(lacks(ENGINE))('a pod without a volume', { timeout: 180_000 }, () => {
   const container = `without-volume-${randomUUID()}`;
   const backup = `${container}-backup`;
   let tag = '';

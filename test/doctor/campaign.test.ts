@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import type { CheckName, Report } from '#tools/doctor/checks.ts';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
-import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
+import { ETCD, lacks } from '../support/needs.ts';
 import type { ServerKind } from '../support/server-process.ts';
 import { planRound, type FaultName, type Plan } from './plan.ts';
 import { runRound } from './round.ts';
@@ -24,7 +24,7 @@ test.concurrent.for<[ServerKind, FaultName[], RegExp[]]>([
 ])(
   'doctor on three %s members reports the injected faults %s, and makes no false claim',
   async ([kind, faults, expected], { skip }) => {
-    if (kind === 'etcd' && etcdBinDir() === undefined) skip(NO_ETCD);
+    skip(kind === 'etcd' && lacks(ETCD));
     const { outcome, detail, findings } = await runRound(planOf(three(kind), faults), { hasLongTimeouts: true });
     expect(outcome, detail).toBe('passed');
     for (const finding of expected) expect(findings).toContainEqual(expect.stringMatching(finding));

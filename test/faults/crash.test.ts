@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { runCampaign } from './campaign.ts';
 import { CrashFaults } from './crash/round.ts';
+import { IS_FULL_LENGTH } from '../support/test-length.ts';
 
-/** CI runs 50, and the release check 200. */
-const ROUNDS = Number(process.env['ROUNDS'] ?? 15);
+const ROUNDS = Number(process.env['ROUNDS'] ?? (IS_FULL_LENGTH ? 200 : 10));
 const SEED = Number(process.env['SEED'] ?? 1);
 
 it('kill -9 under load loses no acknowledged write', { timeout: 30_000 + ROUNDS * 8_000 }, async () => {

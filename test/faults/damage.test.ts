@@ -2,20 +2,23 @@ import { beforeEach, expect, test } from 'vitest';
 import { faultyDisksUnavailable } from '../support/faulty-disk.ts';
 import { runCampaign } from './campaign.ts';
 import { DamageFaults } from './damage/round.ts';
+import { lacks } from '../support/needs.ts';
+import { IS_FULL_LENGTH } from '../support/test-length.ts';
+
+const FAULTS = IS_FULL_LENGTH ? 20 : 6;
 
 beforeEach(({ skip }) => {
-  const unavailable = faultyDisksUnavailable();
-  if (unavailable !== undefined) skip(unavailable);
+  skip(lacks(faultyDisksUnavailable));
 });
 
 test(
-  '20 disk faults cause no wrong response or lost write, and the clusters repair themselves',
+  'disk faults cause no wrong response or lost write, and the clusters repair themselves',
   { timeout: 900_000 },
   async () => {
-    const faults = new DamageFaults({ kind: 'quorate', faults: 20, scenarios: ['damage'] });
-    expect(await runCampaign(faults, { seed: 2, rounds: 20 })).toEqual([]);
-    expect(faults.outcomes).toHaveLength(20);
-    expect(faults.outcomes.filter(({ end }) => end === 'repaired').length).toBeGreaterThan(10);
+    const faults = new DamageFaults({ kind: 'quorate', faults: FAULTS, scenarios: ['damage'] });
+    expect(await runCampaign(faults, { seed: 2, rounds: FAULTS })).toEqual([]);
+    expect(faults.outcomes).toHaveLength(FAULTS);
+    expect(faults.outcomes.filter(({ end }) => end === 'repaired').length).toBeGreaterThan(FAULTS / 2);
   },
 );
 

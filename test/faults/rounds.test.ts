@@ -6,6 +6,7 @@ import { faultNamed } from './faults/all.ts';
 import { namespacesMissing } from './network/namespaces.ts';
 import { planRound } from './plan.ts';
 import { ClusterFaults, type ClusterFaultOptions, type RoundReport } from './round.ts';
+import { lacks } from '../support/needs.ts';
 
 const DEFAULTS = { kind: 'quorate', members: 3, network: 'proxy', heartbeatMs: 100, electionMs: 1000 } as const;
 
@@ -48,9 +49,7 @@ describe('a three-member cluster stays linearizable and recovers', { timeout: 12
     expectWork(await run(1, ['readd-member'], { peerTls: true }));
   });
 
-  const reason = namespacesMissing();
-  if (reason !== undefined) console.info(`skipped: partitions with network namespaces: ${reason}`);
-  test.skipIf(reason !== undefined)('after a partition made with network namespaces', async () => {
+  test.skipIf(lacks(namespacesMissing))('after a partition made with network namespaces', async () => {
     expectWork(await run(3, ['isolate'], { network: 'namespaces' }));
   });
 });

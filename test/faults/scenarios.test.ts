@@ -6,8 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
-import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import type { ServerKind } from '../support/server-process.ts';
+import { targetKinds } from '../support/target.ts';
 import { text } from '../support/values.ts';
 import { agreedLedger, expectHealthy } from './final-checks.ts';
 import { FaultCluster, type Member } from './cluster.ts';
@@ -30,8 +30,7 @@ function start(kind: ServerKind, network: Network, directory: string): Promise<F
   return FaultCluster.start({ kind, members: 3, network, heartbeatMs: 100, electionMs: ELECTION_MS, directory });
 }
 
-const KINDS: readonly ServerKind[] = etcdBinDir() === undefined ? ['quorate'] : ['quorate', 'etcd'];
-if (!KINDS.includes('etcd')) console.info(`skipped: scenarios on etcd: ${NO_ETCD}`);
+const KINDS = targetKinds();
 
 describe.each(KINDS)('a partitioned leader [%s]', { timeout: 90_000 }, (kind) => {
   let cluster: FaultCluster;

@@ -1,21 +1,23 @@
 /** What the chart does with the objects of an installed release: Helm on a real control plane with simulated nodes. */
-import { execFile, spawnSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { findBinaries, missingIn } from './compliance/control-plane/binaries.ts';
 import { ControlPlane } from './compliance/control-plane/control-plane.ts';
+import { lacks, program } from '../support/needs.ts';
 
 const CHART = join(import.meta.dirname, '../../deploy/helm/quorate');
 const WITHOUT_VOLUME = '--set=members=1,persistence.enabled=false,backup.url=file:///backup';
 const POLL = { timeout: 30_000, interval: 1000 };
 
 const binaries = findBinaries();
-const hasHelm = spawnSync('helm', ['version']).status === 0;
-const canRun = hasHelm && binaries !== undefined && missingIn(binaries) === undefined;
-if (!canRun) console.warn('skipped: the installed chart needs helm, and a control plane in KUBEBUILDER_ASSETS');
 
-describe.skipIf(!canRun)('the installed chart', () => {
+describe.skipIf(
+  lacks(program('helm'), () =>
+    binaries === undefined ? 'needs a control plane in KUBEBUILDER_ASSETS' : missingIn(binaries),
+  ),
+)('the installed chart', () => {
   let plane: ControlPlane;
 
   async function run(program: string, args: readonly string[], input = ''): Promise<string> {

@@ -1,5 +1,4 @@
 /** The Helm chart on a real cluster, with the commands of docs/helm.md. All members share one node. */
-import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -7,19 +6,10 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { QUORATE_VERSION } from '#adapters/config/version.ts';
 import { CertificateFolder } from '../support/certificates.ts';
 import { readSteps } from '../support/migration-guide.ts';
-import { etcdBinDir, etcdToolPath, NO_ETCD } from '../support/real-etcd.ts';
-import { releaseMissing } from '../support/released-quorate.ts';
-import {
-  addressOf,
-  apply,
-  docker,
-  eventually,
-  kubectl,
-  NO_KIND,
-  REPO,
-  run,
-  STEP_TIMEOUT_MS,
-} from './support/commands.ts';
+import { ETCD, lacks, program } from '../support/needs.ts';
+import { etcdToolPath } from '../support/real-etcd.ts';
+import { releaseCommit } from '../support/released-quorate.ts';
+import { addressOf, apply, docker, eventually, kubectl, KIND, REPO, run, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { CONTROL_PLANE, KindCluster } from './support/kind-cluster.ts';
 import { SteadyWrites } from './support/steady-writes.ts';
 
@@ -34,12 +24,6 @@ const BACKUP_VOLUME = {
   extraVolumes: [{ name: 'backup', hostPath: { path: '/var/backup' } }],
   extraVolumeMounts: [{ name: 'backup', mountPath: '/backup' }],
 };
-
-const lacksHelm = spawnSync('helm', ['version']).status !== 0;
-if (!NO_KIND && lacksHelm) console.warn('skipped: the chart needs helm on the PATH');
-if (!NO_KIND && etcdBinDir() === undefined) console.warn(`skipped: ${NO_ETCD}`);
-const noRelease = await releaseMissing('0.2.0');
-if (!NO_KIND && noRelease !== undefined) console.warn(`skipped: ${noRelease}`);
 
 /** Runs a step of the page. `more` is appended to its last command. */
 const follow = (step: string, more = ''): Promise<string> =>
@@ -72,169 +56,165 @@ const loseVolumes = (...pods: readonly string[]): Promise<string> =>
 const etcdctl = (flags: readonly string[], ...args: readonly string[]): Promise<string> =>
   eventually(() => run(etcdToolPath('etcdctl'), [...flags, ...args]), 60_000);
 
-describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
-  'the Helm chart on Kind',
-  { timeout: 2 * STEP_TIMEOUT_MS },
-  () => {
-    const folder = new CertificateFolder();
-    let tls: Record<'cacert' | 'cert' | 'key', string>;
-    let endpoint: string;
-    const secure = (...args: readonly string[]): Promise<string> =>
-      etcdctl([`--endpoints=${endpoint}`, ...Object.entries(tls).map(([flag, path]) => `--${flag}=${path}`)], ...args);
-    const plain = async (release: string, ...args: readonly string[]): Promise<string> =>
-      etcdctl([`--endpoints=${await serviceOf(release)}`], ...args);
+describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { timeout: 2 * STEP_TIMEOUT_MS }, () => {
+  const folder = new CertificateFolder();
+  let tls: Record<'cacert' | 'cert' | 'key', string>;
+  let endpoint: string;
+  const secure = (...args: readonly string[]): Promise<string> =>
+    etcdctl([`--endpoints=${endpoint}`, ...Object.entries(tls).map(([flag, path]) => `--${flag}=${path}`)], ...args);
+  const plain = async (release: string, ...args: readonly string[]): Promise<string> =>
+    etcdctl([`--endpoints=${await serviceOf(release)}`], ...args);
 
-    beforeAll(async () => {
-      const cluster = await KindCluster.start();
-      await cluster.loadImage(cluster.image, `registry.example/quorate:${QUORATE_VERSION}`);
-      await cluster.addVolumes(24);
-      await docker('exec', CONTROL_PLANE, 'install', '-d', '-o', '65532', '/var/backup');
-      // The tests have a network namespace of their own.
-      await run('ip', ['route', 'replace', SERVICE_ADDRESSES, 'via', await addressOf(CONTROL_PLANE)]);
-      await kubectl('create', 'namespace', 'my-app');
-    }, STEP_TIMEOUT_MS);
+  beforeAll(async () => {
+    const cluster = await KindCluster.start();
+    await cluster.loadImage(cluster.image, `registry.example/quorate:${QUORATE_VERSION}`);
+    await cluster.addVolumes(24);
+    await docker('exec', CONTROL_PLANE, 'install', '-d', '-o', '65532', '/var/backup');
+    // The tests have a network namespace of their own.
+    await run('ip', ['route', 'replace', SERVICE_ADDRESSES, 'via', await addressOf(CONTROL_PLANE)]);
+    await kubectl('create', 'namespace', 'my-app');
+  }, STEP_TIMEOUT_MS);
 
-    afterAll(async () => {
-      folder.remove();
-      await KindCluster.stop();
-    }, STEP_TIMEOUT_MS);
+  afterAll(async () => {
+    folder.remove();
+    await KindCluster.stop();
+  }, STEP_TIMEOUT_MS);
 
-    test('three members with the documented certificate names form a cluster over TLS', async () => {
-      const names = [...TLS_SECTION.matchAll(/^\| (`.*?`) +\|/gm)].flatMap(([, cell]) =>
-        cell!.replaceAll('`', '').split(', '),
-      );
-      const authority = await folder.authority('ca');
-      const createSecret = async (hosts: readonly string[]): Promise<void> => {
-        const { cert, key, certFile, keyFile } = await authority.issue('quorate', { hosts });
-        const stringData = { 'ca.crt': authority.cert, 'tls.crt': cert, 'tls.key': key };
-        await apply([{ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'tls' }, stringData }], '-n', 'my-app');
-        tls = { cacert: authority.caFile, cert: certFile, key: keyFile };
-      };
-      await createSecret(names);
-      await inApp('create', 'secret', 'generic', 'key', `--from-literal=backup.key=${'k'.repeat(32)}`);
-      const backup = { url: 'file:///backup/three', keySecret: 'key' };
-      const values = folder.write(
-        'values.json',
-        JSON.stringify({ ...SMALL, ...BACKUP_VOLUME, backup, tls: { secretName: 'tls' } }),
-      );
-      await follow('install', `--values ${values} --timeout=10m`);
-      // The test has no cluster DNS, so it adds the Service's address to the certificate. The pods read it without a restart.
-      endpoint = await serviceOf('quorate');
-      await createSecret([...names, endpoint.split(':')[0]!]);
-      for (const pod of PODS) await inApp('annotate', 'pod', pod, 'sync=secret');
-      for (let i = 0; i < 10; i++) await eventually(() => secure('put', 'first', 'value'));
-      expect((await secure('member', 'list')).split('\n')).toHaveLength(3);
-      expect(await inApp('get', 'pdb/quorate', '-o=jsonpath={.status.disruptionsAllowed}')).toBe('1');
-    });
-
-    test(`an upgrade and ${RESTARTS} rolling restarts lose no write, and fail no request`, async () => {
-      const writes = new SteadyWrites(endpoint, tls);
-      try {
-        await upgrade('quorate', { compactionRetention: '9h' }, '--wait', '--timeout=10m');
-        for (let round = 0; round < RESTARTS; round++) {
-          await inApp('rollout', 'restart', 'statefulset/quorate');
-          await inApp('rollout', 'status', 'statefulset/quorate', '--timeout=10m');
-        }
-        await writes.stopWriting();
-        console.log(`${writes.acknowledged.length} acknowledged puts, ${writes.failures.length} failed requests`);
-        for (const failure of writes.failures) console.log(failure);
-        expect(writes.acknowledged.length).toBeGreaterThan(10 * RESTARTS);
-        expect(await writes.missing('put/')).toEqual([]);
-        await expect.poll(() => writes.missing('copy/'), { timeout: 60_000, interval: 1000 }).toEqual([]);
-        expect(writes.failures).toEqual([]);
-      } finally {
-        await writes.stop();
-      }
-    });
-
-    test('an upgrade refuses to change the member count, disable TLS, or restore while members run', async () => {
-      await expect(upgrade('quorate', { members: 5 })).rejects.toThrow('members=5: quorate has 3');
-      await expect(upgrade('quorate', { tls: { secretName: '' } })).rejects.toThrow('cannot turn TLS on or off');
-      await expect(upgrade('quorate', { stopped: true, restore: { token: 'a' } })).rejects.toThrow('members still run');
-    });
-
-    test('a pod that loses its volume rejoins under its old ID', async () => {
-      const members = await secure('member', 'list');
-      await follow('replace-volume');
-      await whenLogged('quorate-1', /caught up after losing its log/);
-      await whenReady('quorate-1');
-      expect(await secure('member', 'list')).toBe(members);
-    });
-
-    test('pods that all lose their volumes do not bootstrap an empty cluster, and can be restored from the backup', async () => {
-      await secure('put', 'last', 'value');
-      await loseVolumes(...PODS);
-      // A new pod that still reaches a terminating peer joins it, and then waits for a leader.
-      for (const pod of PODS) await whenLogged(pod, /cannot join the cluster yet|since it started without data/);
-      expect(await inApp('get', 'statefulset/quorate', '-o=jsonpath={.status.availableReplicas}')).toBe('0');
-      await follow('restore', '--timeout=10m');
-      expect(await secure('get', 'last', '--print-value-only')).toBe('value');
-    });
-
-    test('a reinstall with an existing backup does not bootstrap an empty cluster, and can restore the backup', async () => {
-      await secure('put', 'last', 'newer');
-      await sleep(5000);
-      await uninstall('quorate');
-      await inApp('delete', 'jobs,configmaps,pvc', '--selector=app.kubernetes.io/name=quorate');
-      await follow('install', `--values ${folder.dir}/values.json --wait=false`);
-      for (const pod of PODS) await whenLogged(pod, /holds an earlier cluster/);
-      await follow('restore', '--timeout=10m');
-      const member = `--endpoints=${await serviceOf('quorate')}`;
-      // The Service has a new address, which the certificate lacks.
-      const flags = [member, `--cert=${tls.cert}`, `--key=${tls.key}`, '--insecure-skip-tls-verify'];
-      expect(await etcdctl(flags, 'get', 'last', '--print-value-only')).toBe('newer');
-      await uninstall('quorate');
-    });
-
-    test('a single member that loses its volume logs a kubectl command, and starts empty after the operator runs it', async () => {
-      await install('alone', { members: 1 });
-      await plain('alone', 'put', 'key', 'value');
-      await upgrade('alone', { compactionRetention: '9h' }, '--wait', '--timeout=10m');
-      expect(await plain('alone', 'get', 'key', '--print-value-only')).toBe('value');
-      await loseVolumes('alone-0');
-      await run('bash', ['-c', await whenLogged('alone-0', /kubectl patch [^\\\n]*$/m)]);
-      await inApp('delete', 'pod/alone-0');
-      await whenReady('alone-0');
-      expect(await plain('alone', 'get', 'key')).toBe('');
-      await uninstall('alone');
-    });
-
-    test('a member without a volume restores its backup in each new pod', async () => {
-      const backup = { url: 'file:///backup/small' };
-      await install('small', { ...BACKUP_VOLUME, members: 1, persistence: { enabled: false }, backup });
-      await plain('small', 'put', 'key', 'value');
-      await inApp('delete', 'pod/small-0');
-      await whenReady('small-0');
-      expect(await plain('small', 'get', 'key', '--print-value-only')).toBe('value');
-      await uninstall('small');
-    });
-
-    test('five members form a cluster', async () => {
-      await install('five', { members: 5 });
-      expect((await plain('five', 'member', 'list')).match(/started, five-\d/g)).toHaveLength(5);
-      await uninstall('five');
-    });
-
-    test.skipIf(noRelease !== undefined)(
-      'the API server accepts an upgrade from the manifests of the last release to the current manifests or the chart',
-      async () => {
-        // The API server rejects a changed selector or volume claim. No pod needs to run for that.
-        const applyStopped = (text: string, namespace: string) =>
-          apply(text.replace(/replicas: \d/, 'replicas: 0'), '-n', namespace);
-        for (const namespace of ['by-kubectl', 'by-helm']) await kubectl('create', 'namespace', namespace);
-        for (const file of ['statefulset', 'disruption', 'without-volume']) {
-          const path = `deploy/kubernetes/${file}.yaml`;
-          const released = await run('git', ['show', `ab876f6:${path}`]);
-          for (const namespace of ['by-kubectl', 'by-helm']) await applyStopped(released, namespace);
-          await applyStopped(readFileSync(join(REPO, path), 'utf8'), 'by-kubectl');
-        }
-        const args = ['install', 'quorate', CHART, '-n', 'by-helm', '--set=stopped=true', '--take-ownership'];
-        if (!(await run('helm', ['version', '--short'])).startsWith('v3.')) args.push('--force-conflicts');
-        await run('helm', args);
-        const mountsToken = '-o=jsonpath={.spec.template.spec.automountServiceAccountToken}';
-        for (const namespace of ['by-kubectl', 'by-helm'])
-          expect(await kubectl('-n', namespace, 'get', 'statefulset/quorate', mountsToken)).toBe('true');
-      },
+  test('three members with the documented certificate names form a cluster over TLS', async () => {
+    const names = [...TLS_SECTION.matchAll(/^\| (`.*?`) +\|/gm)].flatMap(([, cell]) =>
+      cell!.replaceAll('`', '').split(', '),
     );
-  },
-);
+    const authority = await folder.authority('ca');
+    const createSecret = async (hosts: readonly string[]): Promise<void> => {
+      const { cert, key, certFile, keyFile } = await authority.issue('quorate', { hosts });
+      const stringData = { 'ca.crt': authority.cert, 'tls.crt': cert, 'tls.key': key };
+      await apply([{ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'tls' }, stringData }], '-n', 'my-app');
+      tls = { cacert: authority.caFile, cert: certFile, key: keyFile };
+    };
+    await createSecret(names);
+    await inApp('create', 'secret', 'generic', 'key', `--from-literal=backup.key=${'k'.repeat(32)}`);
+    const backup = { url: 'file:///backup/three', keySecret: 'key' };
+    const values = folder.write(
+      'values.json',
+      JSON.stringify({ ...SMALL, ...BACKUP_VOLUME, backup, tls: { secretName: 'tls' } }),
+    );
+    await follow('install', `--values ${values} --timeout=10m`);
+    // The test has no cluster DNS, so it adds the Service's address to the certificate. The pods read it without a restart.
+    endpoint = await serviceOf('quorate');
+    await createSecret([...names, endpoint.split(':')[0]!]);
+    for (const pod of PODS) await inApp('annotate', 'pod', pod, 'sync=secret');
+    for (let i = 0; i < 10; i++) await eventually(() => secure('put', 'first', 'value'));
+    expect((await secure('member', 'list')).split('\n')).toHaveLength(3);
+    expect(await inApp('get', 'pdb/quorate', '-o=jsonpath={.status.disruptionsAllowed}')).toBe('1');
+  });
+
+  test(`an upgrade and ${RESTARTS} rolling restarts lose no write, and fail no request`, async () => {
+    const writes = new SteadyWrites(endpoint, tls);
+    try {
+      await upgrade('quorate', { compactionRetention: '9h' }, '--wait', '--timeout=10m');
+      for (let round = 0; round < RESTARTS; round++) {
+        await inApp('rollout', 'restart', 'statefulset/quorate');
+        await inApp('rollout', 'status', 'statefulset/quorate', '--timeout=10m');
+      }
+      await writes.stopWriting();
+      console.log(`${writes.acknowledged.length} acknowledged puts, ${writes.failures.length} failed requests`);
+      for (const failure of writes.failures) console.log(failure);
+      expect(writes.acknowledged.length).toBeGreaterThan(10 * RESTARTS);
+      expect(await writes.missing('put/')).toEqual([]);
+      await expect.poll(() => writes.missing('copy/'), { timeout: 60_000, interval: 1000 }).toEqual([]);
+      expect(writes.failures).toEqual([]);
+    } finally {
+      await writes.stop();
+    }
+  });
+
+  test('an upgrade refuses to change the member count, disable TLS, or restore while members run', async () => {
+    await expect(upgrade('quorate', { members: 5 })).rejects.toThrow('members=5: quorate has 3');
+    await expect(upgrade('quorate', { tls: { secretName: '' } })).rejects.toThrow('cannot turn TLS on or off');
+    await expect(upgrade('quorate', { stopped: true, restore: { token: 'a' } })).rejects.toThrow('members still run');
+  });
+
+  test('a pod that loses its volume rejoins under its old ID', async () => {
+    const members = await secure('member', 'list');
+    await follow('replace-volume');
+    await whenLogged('quorate-1', /caught up after losing its log/);
+    await whenReady('quorate-1');
+    expect(await secure('member', 'list')).toBe(members);
+  });
+
+  test('pods that all lose their volumes do not bootstrap an empty cluster, and can be restored from the backup', async () => {
+    await secure('put', 'last', 'value');
+    await loseVolumes(...PODS);
+    // A new pod that still reaches a terminating peer joins it, and then waits for a leader.
+    for (const pod of PODS) await whenLogged(pod, /cannot join the cluster yet|since it started without data/);
+    expect(await inApp('get', 'statefulset/quorate', '-o=jsonpath={.status.availableReplicas}')).toBe('0');
+    await follow('restore', '--timeout=10m');
+    expect(await secure('get', 'last', '--print-value-only')).toBe('value');
+  });
+
+  test('a reinstall with an existing backup does not bootstrap an empty cluster, and can restore the backup', async () => {
+    await secure('put', 'last', 'newer');
+    await sleep(5000);
+    await uninstall('quorate');
+    await inApp('delete', 'jobs,configmaps,pvc', '--selector=app.kubernetes.io/name=quorate');
+    await follow('install', `--values ${folder.dir}/values.json --wait=false`);
+    for (const pod of PODS) await whenLogged(pod, /holds an earlier cluster/);
+    await follow('restore', '--timeout=10m');
+    const member = `--endpoints=${await serviceOf('quorate')}`;
+    // The Service has a new address, which the certificate lacks.
+    const flags = [member, `--cert=${tls.cert}`, `--key=${tls.key}`, '--insecure-skip-tls-verify'];
+    expect(await etcdctl(flags, 'get', 'last', '--print-value-only')).toBe('newer');
+    await uninstall('quorate');
+  });
+
+  test('a single member that loses its volume logs a kubectl command, and starts empty after the operator runs it', async () => {
+    await install('alone', { members: 1 });
+    await plain('alone', 'put', 'key', 'value');
+    await upgrade('alone', { compactionRetention: '9h' }, '--wait', '--timeout=10m');
+    expect(await plain('alone', 'get', 'key', '--print-value-only')).toBe('value');
+    await loseVolumes('alone-0');
+    await run('bash', ['-c', await whenLogged('alone-0', /kubectl patch [^\\\n]*$/m)]);
+    await inApp('delete', 'pod/alone-0');
+    await whenReady('alone-0');
+    expect(await plain('alone', 'get', 'key')).toBe('');
+    await uninstall('alone');
+  });
+
+  test('a member without a volume restores its backup in each new pod', async () => {
+    const backup = { url: 'file:///backup/small' };
+    await install('small', { ...BACKUP_VOLUME, members: 1, persistence: { enabled: false }, backup });
+    await plain('small', 'put', 'key', 'value');
+    await inApp('delete', 'pod/small-0');
+    await whenReady('small-0');
+    expect(await plain('small', 'get', 'key', '--print-value-only')).toBe('value');
+    await uninstall('small');
+  });
+
+  test('five members form a cluster', async () => {
+    await install('five', { members: 5 });
+    expect((await plain('five', 'member', 'list')).match(/started, five-\d/g)).toHaveLength(5);
+    await uninstall('five');
+  });
+
+  test.skipIf(lacks(releaseCommit('0.2.0')))(
+    'the API server accepts an upgrade from the manifests of the last release to the current manifests or the chart',
+    async () => {
+      // The API server rejects a changed selector or volume claim. No pod needs to run for that.
+      const applyStopped = (text: string, namespace: string) =>
+        apply(text.replace(/replicas: \d/, 'replicas: 0'), '-n', namespace);
+      for (const namespace of ['by-kubectl', 'by-helm']) await kubectl('create', 'namespace', namespace);
+      for (const file of ['statefulset', 'disruption', 'without-volume']) {
+        const path = `deploy/kubernetes/${file}.yaml`;
+        const released = await run('git', ['show', `ab876f6:${path}`]);
+        for (const namespace of ['by-kubectl', 'by-helm']) await applyStopped(released, namespace);
+        await applyStopped(readFileSync(join(REPO, path), 'utf8'), 'by-kubectl');
+      }
+      const args = ['install', 'quorate', CHART, '-n', 'by-helm', '--set=stopped=true', '--take-ownership'];
+      if (!(await run('helm', ['version', '--short'])).startsWith('v3.')) args.push('--force-conflicts');
+      await run('helm', args);
+      const mountsToken = '-o=jsonpath={.spec.template.spec.automountServiceAccountToken}';
+      for (const namespace of ['by-kubectl', 'by-helm'])
+        expect(await kubectl('-n', namespace, 'get', 'statefulset/quorate', mountsToken)).toBe('true');
+    },
+  );
+});

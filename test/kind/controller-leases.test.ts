@@ -9,9 +9,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { faultyDisksUnavailable } from '../support/faulty-disk.ts';
 import { sample } from '../support/metrics.ts';
-import { addressOf, docker, eventually, kubectl, NO_KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
+import { addressOf, docker, eventually, kubectl, KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { buildFaultyDiskImage } from './support/images.ts';
 import { CONTROL_PLANE, KindCluster } from './support/kind-cluster.ts';
+import { lacks } from '../support/needs.ts';
 
 const CONTROLLERS = ['kube-controller-manager', 'kube-scheduler'];
 const KILLS = 10;
@@ -25,9 +26,6 @@ interface Lease {
   readonly leaseTransitions: number;
   readonly renewTime: string;
 }
-
-const unavailable = faultyDisksUnavailable();
-if (!NO_KIND && unavailable !== undefined) console.warn(`skipped: faulty disks: ${unavailable}`);
 
 /** Waits until both leases are renewed after this call. Resolves to what a lost lease or a restart would change. */
 function holdersAfterRenewal(timeoutMs = WAIT_MS): Promise<object> {
@@ -65,7 +63,7 @@ async function walSyncs(member: string): Promise<{ count: number; seconds: numbe
   return { count: await metric(member, `${name}_count`), seconds: await metric(member, `${name}_sum`) };
 }
 
-describe.skipIf(NO_KIND || unavailable !== undefined)(
+describe.skipIf(lacks(KIND, faultyDisksUnavailable))(
   'the leader leases of kube-controller-manager and kube-scheduler',
   { timeout: STEP_TIMEOUT_MS },
   () => {

@@ -4,14 +4,15 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { type Authority, CertificateFolder } from '../support/certificates.ts';
-import { docker, eventually, NO_KIND, REPO, STEP_TIMEOUT_MS } from './support/commands.ts';
+import { docker, eventually, KIND, REPO, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { buildImage } from './support/images.ts';
 import { createNetwork, Machine, NETWORK, removeNetwork } from './support/machines.ts';
 import { step } from './support/page.ts';
+import { lacks } from '../support/needs.ts';
 
 const MEMBERS = [1, 2, 3].map((n) => ({ name: `q${n}`, address: `10.0.0.1${n}` }));
 
-describe.skipIf(NO_KIND)('kubeadm with external members', { timeout: STEP_TIMEOUT_MS }, () => {
+describe.skipIf(lacks(KIND))('kubeadm with external members', { timeout: STEP_TIMEOUT_MS }, () => {
   let folder: CertificateFolder;
   let ca: Authority;
   let cp1: Machine;

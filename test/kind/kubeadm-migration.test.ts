@@ -1,9 +1,10 @@
 /** A stacked kubeadm cluster moves from a real etcd to quorate in place, one node at a time. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { etcdImage } from '../docker/support/etcd-image.ts';
+import { ETCD, lacks } from '../support/needs.ts';
 import { etcdSeries } from '../support/real-etcd.ts';
-import { eventually, NO_KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
-import { buildImage, loadImage, NO_ETCD_TOOLS } from './support/images.ts';
+import { eventually, KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
+import { buildImage, loadImage } from './support/images.ts';
 import {
   createStackedCluster,
   type EtcdImage,
@@ -19,7 +20,7 @@ import { step, stepWith } from './support/page.ts';
 const CLUSTER_VERSION = `cd /etc/kubernetes/pki/etcd
   curl -sf --cacert ca.crt --cert server.crt --key server.key https://127.0.0.1:2379/version | jq -r .etcdcluster`;
 
-describe.skipIf(NO_KIND || NO_ETCD_TOOLS)(
+describe.skipIf(lacks(KIND, ETCD))(
   'in-place migration of a kubeadm cluster from etcd to quorate',
   { timeout: STEP_TIMEOUT_MS },
   () => {

@@ -1,11 +1,12 @@
 /** The default image in kubeadm's static pod, with the patch that runs it as root. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { eventually, NO_KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
+import { eventually, KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { buildImage, loadImage } from './support/images.ts';
 import { createNetwork, imageName, Machine, removeNetwork, stackedImage } from './support/machines.ts';
 import { step } from './support/page.ts';
+import { lacks } from '../support/needs.ts';
 
-describe.skipIf(NO_KIND)('kubeadm with the default image', { timeout: STEP_TIMEOUT_MS }, () => {
+describe.skipIf(lacks(KIND))('kubeadm with the default image', { timeout: STEP_TIMEOUT_MS }, () => {
   let cp1: Machine;
 
   beforeAll(async () => {

@@ -1,7 +1,7 @@
 /** The life of a stacked kubeadm cluster with three control-plane nodes. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { eventually, NO_KIND, run, STEP_TIMEOUT_MS } from './support/commands.ts';
-import { buildImage, loadImage, NO_ETCD_TOOLS } from './support/images.ts';
+import { eventually, KIND, run, STEP_TIMEOUT_MS } from './support/commands.ts';
+import { buildImage, loadImage } from './support/images.ts';
 import {
   createStackedCluster,
   expectHealthy,
@@ -12,8 +12,9 @@ import {
   startThreeMachines,
 } from './support/machines.ts';
 import { step } from './support/page.ts';
+import { ETCD, lacks } from '../support/needs.ts';
 
-describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('stacked kubeadm', { timeout: STEP_TIMEOUT_MS }, () => {
+describe.skipIf(lacks(KIND, ETCD))('stacked kubeadm', { timeout: STEP_TIMEOUT_MS }, () => {
   let machines: [Machine, Machine, Machine];
   let cp1: Machine;
   let upgradedImage: string;

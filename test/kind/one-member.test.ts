@@ -1,9 +1,10 @@
 /** A Kind cluster on one member. CI runs this scenario. */
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { lacks } from '../support/needs.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { text } from '../support/values.ts';
-import { addressOf, apply, docker, eventually, kubectl, NO_KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
+import { addressOf, apply, docker, eventually, kubectl, KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { expectComplianceUnderKills, SHORT_INTERVALS } from './support/compliance.ts';
 import { API_SERVER_FILES, KindCluster, kindUp } from './support/kind-cluster.ts';
 
@@ -41,7 +42,7 @@ metadata: { name: web }
 spec: { selector: { app: web }, ports: [{ port: 80, targetPort: 8080 }] }
 `;
 
-describe.skipIf(NO_KIND)('Kind on one member', { timeout: STEP_TIMEOUT_MS }, () => {
+describe.skipIf(lacks(KIND))('Kind on one member', { timeout: STEP_TIMEOUT_MS }, () => {
   let cluster: KindCluster;
 
   beforeAll(async () => {

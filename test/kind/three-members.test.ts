@@ -2,14 +2,15 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, describe, expect, test } from 'vitest';
-import { docker, eventually, kubectl, NO_KIND, REPO, STEP_TIMEOUT_MS } from './support/commands.ts';
+import { docker, eventually, kubectl, KIND, REPO, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { expectComplianceUnderKills, SHORT_INTERVALS } from './support/compliance.ts';
 import { buildImage } from './support/images.ts';
 import { CONTROL_PLANE, KindCluster, type KindOptions, kindUp, kindUpArguments } from './support/kind-cluster.ts';
+import { lacks } from '../support/needs.ts';
 
 const OPTIONS: KindOptions = { members: 3, tls: true, apiServerFlags: SHORT_INTERVALS };
 
-describe.skipIf(NO_KIND)('Kind on three members with TLS', { timeout: STEP_TIMEOUT_MS }, () => {
+describe.skipIf(lacks(KIND))('Kind on three members with TLS', { timeout: STEP_TIMEOUT_MS }, () => {
   let cluster: KindCluster;
 
   afterAll(() => KindCluster.stop(), STEP_TIMEOUT_MS);

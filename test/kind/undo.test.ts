@@ -6,9 +6,10 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { lacks } from '../support/needs.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { text } from '../support/values.ts';
-import { addressOf, apply, docker, eventually, kubectl, NO_KIND, run, STEP_TIMEOUT_MS } from './support/commands.ts';
+import { addressOf, apply, docker, eventually, kubectl, KIND, run, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { API_SERVER_FILES, CONTROL_PLANE, KindCluster } from './support/kind-cluster.ts';
 
 const CASES = [
@@ -123,7 +124,7 @@ async function containerOf(component: string): Promise<string> {
   return url.slice('containerd://'.length);
 }
 
-describe.skipIf(NO_KIND)('`quorate undo` of a namespace deletion on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
+describe.skipIf(lacks(KIND))('`quorate undo` of a namespace deletion on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
   const objects = new Map<string, string[]>();
   const undoOptions = new Map<string, string[]>();
   const durationsMs = new Map<string, number>();

@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import nodeOptions from '../../scripts/node-options.json' with { type: 'json' };
 import { freePort } from '../support/free-port.ts';
+import { lacks, need } from '../support/needs.ts';
 import { etcdToolPath } from '../support/real-etcd.ts';
 import { canSimulateMachines } from './tutorial-machine.ts';
 import { followTutorial } from './tutorial.ts';
@@ -19,22 +20,17 @@ const ARM_LIBRARIES = '/usr/aarch64-linux-gnu';
 /** Under emulation, a start takes tens of seconds on a busy machine. */
 const TIMEOUT_MS = 300_000;
 
-const isWanted = process.env['QUORATE_PACKAGE_TESTS'] !== undefined;
-if (!isWanted) console.warn('skipped: the release archives take minutes to build (npm run package:test)');
 const emulator = ['/usr/bin/qemu-aarch64', '-L', ARM_LIBRARIES];
-const canEmulate = emulator.every((path) => path === '-L' || existsSync(path)) || process.env['CI'] === 'true';
-if (isWanted && !canEmulate) {
-  console.warn('skipped: arm64: needs qemu-user, libc6-arm64-cross and libstdc++6-arm64-cross of Debian');
-}
-const hasMachines = canSimulateMachines();
-if (isWanted && !hasMachines) console.warn('skipped: the tutorial: needs root and mount namespaces');
+const EMULATOR = need("Debian's qemu-user, libc6-arm64-cross and libstdc++6-arm64-cross", () =>
+  emulator.every((path) => path === '-L' || existsSync(path)),
+);
 
 const run = promisify(execFile);
 const { version } = JSON.parse(readFileSync(join(REPO, 'package.json'), 'utf8')) as { version: string };
 
-describe.skipIf(!isWanted)('the release archive', { timeout: TIMEOUT_MS }, () => {
+describe('the release archive', { timeout: TIMEOUT_MS }, () => {
   const work = mkdtempSync(join(tmpdir(), 'quorate-archive-'));
-  const processors = canEmulate ? [...new Set([process.arch, 'arm64'])] : [process.arch];
+  const processors = !lacks(EMULATOR) ? [...new Set([process.arch, 'arm64'])] : [process.arch];
 
   beforeAll(async () => {
     await run(process.execPath, [join(REPO, 'scripts/release.ts'), ...processors], { cwd: REPO });
@@ -62,7 +58,7 @@ describe.skipIf(!isWanted)('the release archive', { timeout: TIMEOUT_MS }, () =>
     expect(readme).toBe(readFileSync(join(REPO, 'README.md'), 'utf8'));
   });
 
-  test.skipIf(!hasMachines)(
+  test.skipIf(lacks(need('root and mount namespaces', canSimulateMachines)))(
     'contains a tutorial whose commands work, from empty machines to a restored cluster',
     async () => {
       await expect(
@@ -78,7 +74,7 @@ describe.skipIf(!isWanted)('the release archive', { timeout: TIMEOUT_MS }, () =>
     await expectSurvivesKills([program], { PATH: '/nowhere' });
   });
 
-  test.skipIf(!canEmulate)('runs on emulated arm64, and keeps acknowledged writes after SIGKILL', async () => {
+  test.skipIf(lacks(EMULATOR))('runs on emulated arm64, and keeps acknowledged writes after SIGKILL', async () => {
     const lib = join(work, `quorate-${version}-linux-arm64/lib`);
     const command = [...emulator, join(lib, 'node'), ...nodeOptions, join(lib, 'quorate.mjs')];
     const output = await run(command[0] ?? '', [...command.slice(1), '--version']);

@@ -26,10 +26,6 @@ const MANAGERS = {
 } as const;
 const INSTALL_MS = 600_000;
 
-const isWanted = process.env['QUORATE_PACKAGE_TESTS'] !== undefined;
-if (!isWanted)
-  console.warn('skipped: installing the package takes minutes and needs the registry (npm run package:test)');
-
 type NodeLine = keyof typeof NODES;
 type Manager = keyof typeof MANAGERS;
 
@@ -46,7 +42,7 @@ const INSTALL_METHODS: Readonly<Record<string, InstallMethod>> = {
   'yarn 4': { manager: 'yarn4' },
 };
 
-describe.skipIf(!isWanted)('the npm package', { timeout: INSTALL_MS }, () => {
+describe('the npm package', { timeout: INSTALL_MS }, () => {
   const work = mkdtempSync(join(tmpdir(), 'quorate-package-'));
   const tools = join(work, 'tools');
   let tarball = '';

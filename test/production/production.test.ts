@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { LockResponse } from '../support/api-messages.ts';
 import { AuthClient } from '../support/auth-client.ts';
 import type { LinkOptions } from '../support/network/link.ts';
-import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
+import { lacks, LINUX } from '../support/needs.ts';
 import { targetKinds } from '../support/target.ts';
 import { until } from '../support/until.ts';
 import { text, under } from '../support/values.ts';
@@ -25,9 +25,7 @@ function describeClusters(
   body: (cluster: () => ProductionCluster, kind: string) => void,
 ): void {
   for (const kind of targetKinds()) {
-    const isMissing = kind === 'etcd' && etcdBinDir() === undefined;
-    if (isMissing) console.info(`skipped: ${name} on etcd: ${NO_ETCD}`);
-    describe.skipIf(isMissing)(`${name} [${kind}]`, () => {
+    describe.skipIf(lacks(LINUX))(`${name} [${kind}]`, () => {
       let cluster: ProductionCluster | undefined;
       beforeAll(async () => {
         cluster = await ProductionCluster.start([kind, kind, kind], link, flags);

@@ -1,15 +1,12 @@
 /** A real browser for tests: Debian's chromium, driven by playwright-core. */
 import { existsSync } from 'node:fs';
 import { chromium, type Browser } from 'playwright-core';
+import { findProgram } from './find-program.ts';
+import { need, type Need } from './needs.ts';
 
-const CHROMIUM = process.env['CHROMIUM'] ?? '/usr/bin/chromium';
+const CHROMIUM = process.env['CHROMIUM'] ?? findProgram('chromium') ?? '/usr/bin/chromium';
 
-export const NO_BROWSER = `there is no ${CHROMIUM} (apt-get install chromium)`;
-
-/** Always true on CI, where a missing browser must fail the tests instead of skipping them. */
-export function hasBrowser(): boolean {
-  return process.env['CI'] === 'true' || existsSync(CHROMIUM);
-}
+export const BROWSER: Need = need('chromium on the PATH, or its path in CHROMIUM', () => existsSync(CHROMIUM));
 
 export function launchBrowser(): Promise<Browser> {
   return chromium.launch({

@@ -8,13 +8,13 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { freePort } from './free-port.ts';
+import { need, type Need } from './needs.ts';
 
 const BIN = process.env['KUBEBUILDER_ASSETS'] ?? '';
-export const NO_CONTROL_PLANE = BIN === '';
-if (NO_CONTROL_PLANE)
-  console.warn(
-    'skipped: set KUBEBUILDER_ASSETS to a directory with kube-apiserver, kube-controller-manager and kubectl',
-  );
+export const CONTROL_PLANE: Need = need(
+  'KUBEBUILDER_ASSETS, a folder with kube-apiserver, kube-controller-manager and kubectl',
+  () => BIN !== '',
+);
 
 const WAIT_MS = 180_000;
 

@@ -1,14 +1,12 @@
-import { relative } from 'node:path';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { LONG, longRank } from '../suites.ts';
 
-/** Starts the files of the long suite first, in the order of its list. */
+/** Small files that run for minutes. vitest estimates a file's duration from its size. */
+const CAMPAIGN = /\/test\/(doctor|faults|model-check|production|sim)\/.*\.long\.test\.ts$/;
+
+/** Starts the campaigns first, so that no core idles at the end. */
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const position = ({ moduleId }: TestSpecification): number => {
-      const rank = longRank(relative(this.ctx.config.root, moduleId));
-      return rank === -1 ? LONG.length : rank;
-    };
-    return (await super.sort(files)).toSorted((a, b) => position(a) - position(b));
+    const rank = ({ moduleId }: TestSpecification): number => (CAMPAIGN.test(moduleId) ? 0 : 1);
+    return (await super.sort(files)).toSorted((a, b) => rank(a) - rank(b));
   }
 }

@@ -1,6 +1,6 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { currentFlags } from './etcd-flags.ts';
@@ -10,12 +10,13 @@ const REPO = join(dirname(fileURLToPath(import.meta.url)), '../..');
 /** Where scripts/fetch-etcd.sh puts etcd 3.5. */
 const FETCHED_ETCD_DIR = join(REPO, '.cache/etcd/usr/bin');
 
-export type EtcdTool = 'etcd' | 'etcdctl' | 'etcdutl';
+const TOOLS = ['etcd', 'etcdctl', 'etcdutl'] as const;
+export type EtcdTool = (typeof TOOLS)[number];
 
-/** The folder with the real etcd's binaries: ETCD_BIN_DIR, else what scripts/fetch-etcd.sh put under .cache; undefined when there is none. */
+/** The folder with etcd's three programs: ETCD_BIN_DIR, else that of scripts/fetch-etcd.sh, else one on the PATH. */
 export function etcdBinDir(): string | undefined {
-  const dirs = [process.env['ETCD_BIN_DIR'], FETCHED_ETCD_DIR];
-  return dirs.find((dir) => dir !== undefined && dir !== '' && existsSync(join(dir, 'etcd')));
+  const dirs = [process.env['ETCD_BIN_DIR'] ?? '', FETCHED_ETCD_DIR, ...(process.env['PATH'] ?? '').split(delimiter)];
+  return dirs.find((dir) => dir !== '' && TOOLS.every((tool) => existsSync(join(dir, tool))));
 }
 
 export function etcdToolPath(tool: EtcdTool): string {
@@ -42,7 +43,8 @@ export function etcdIsAtLeast(series: string): boolean {
   return major === wantedMajor ? minor >= wantedMinor : major > wantedMajor;
 }
 
-export const NO_ETCD = 'no real etcd on this machine: run scripts/fetch-etcd.sh, or set ETCD_BIN_DIR';
+export const NO_ETCD =
+  'needs etcd, etcdctl and etcdutl on the PATH or in ETCD_BIN_DIR (https://github.com/etcd-io/etcd/releases)';
 
 export function etcdCommand(): Command {
   return { kind: 'etcd', file: etcdToolPath('etcd'), args: [] };

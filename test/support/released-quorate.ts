@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { crc32 } from 'node:zlib';
 import nodeOptions from '../../scripts/node-options.json' with { type: 'json' };
+import { ability, type Need } from './needs.ts';
 import type { Command } from './server-process.ts';
 
 const REPO = join(import.meta.dirname, '../..');
@@ -20,11 +21,10 @@ export type Release = keyof typeof COMMITS;
 export const RELEASES = ['0.1.0', '0.2.0'] as const;
 export const PREVIOUS: Release = '0.3.0';
 
-/** Returns why the release cannot be built (a shallow clone lacks its commit), or undefined if it can. */
-export async function releaseMissing(release: Release = '0.1.0'): Promise<string | undefined> {
-  const commit = COMMITS[release];
-  const found = await run('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: REPO }).catch(() => undefined);
-  return found === undefined ? `the clone does not hold commit ${commit}, the release to upgrade from` : undefined;
+/** A shallow clone lacks the commit from which a release is built. */
+export function releaseCommit(release: Release): Need {
+  const args = ['-C', REPO, 'cat-file', '-e', `${COMMITS[release]}^{commit}`];
+  return ability(`a git clone that holds release ${release}`, 'git', ...args);
 }
 
 /** Provides this repository's packages, and those that only the release needs. */

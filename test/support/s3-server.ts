@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { buildApp } from 'fauxqs';
 import { freePort } from './free-port.ts';
 import { http } from './http.ts';
+import { need, type Need, optional } from './needs.ts';
 import { until } from './until.ts';
 
 const BUCKET = 'backups';
@@ -28,6 +29,7 @@ Object.assign(process.env, {
 for (const name of Object.keys(process.env)) if (/^(https?|no)_proxy$/i.test(name)) delete process.env[name];
 
 export const checksSignatures: boolean = process.env['VERSITYGW'] !== undefined;
+export const S3_MOCK: Need = optional(need('the S3 mock, which ignores signatures', () => !checksSignatures));
 
 export interface S3Server {
   readonly port: number;

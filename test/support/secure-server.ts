@@ -5,7 +5,7 @@ import type { Authority, Issued } from './certificates.ts';
 import { freePort } from './free-port.ts';
 import { startQuorate } from './quorate-process.ts';
 import { RawClient } from './raw-client.ts';
-import { etcdBinDir, NO_ETCD, startEtcd } from './real-etcd.ts';
+import { startEtcd } from './real-etcd.ts';
 import { secureGet, type SecureResponse } from './secure-http.ts';
 import type { ServerProcess } from './server-process.ts';
 import { targetKinds } from './target.ts';
@@ -18,9 +18,7 @@ export function describeSecureServers(
   body: (get: () => SecureServer) => void,
 ): void {
   for (const kind of targetKinds()) {
-    const isMissing = kind === 'etcd' && etcdBinDir() === undefined;
-    if (isMissing) console.info(`skipped: ${name} on ${kind}: ${NO_ETCD}`);
-    describe.skipIf(isMissing)(`${name} [${kind}]`, () => {
+    describe(`${name} [${kind}]`, () => {
       let rig: SecureServer | undefined;
       beforeAll(async () => {
         const peerUrl = `https://127.0.0.1:${await freePort()}`;

@@ -56,20 +56,16 @@ export class ServerProcess {
     this.#options = options;
   }
 
-  /** Starts the server and resolves when it serves. Tries other ports if another process has taken one. */
+  /** Starts the server and resolves when it serves. */
   static async start(command: Command, options: ServerOptions = {}): Promise<ServerProcess> {
     const dataDir = options.dataDir ?? (await mkdtemp(join(tmpdir(), `${command.kind}-test-`)));
-    for (let attempt = 1; ; attempt++) {
-      const server = new ServerProcess(command, options, dataDir, [await freePort(), await freePort()]);
-      try {
-        await server.restart();
-        return server;
-      } catch (error) {
-        const portTaken = /address already in use|EADDRINUSE/.test(server.logTail());
-        if (attempt < 3 && portTaken) continue;
-        await server.stop();
-        throw error;
-      }
+    const server = new ServerProcess(command, options, dataDir, [await freePort(), await freePort()]);
+    try {
+      await server.restart();
+      return server;
+    } catch (error) {
+      await server.stop();
+      throw error;
     }
   }
 

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, describe, type TestContext } from 'vitest';
 import { startQuorate } from './quorate-process.ts';
 import { RawClient } from './raw-client.ts';
-import { etcdBinDir, NO_ETCD, startEtcd } from './real-etcd.ts';
+import { startEtcd } from './real-etcd.ts';
 import type { ServerKind, ServerOptions, ServerProcess } from './server-process.ts';
 
 /**
@@ -71,7 +71,6 @@ export class Target {
   requires(context: TestContext, minimum: string, what: string): void {
     if (this.atLeast(minimum)) return;
     const reason = `${what} needs etcd ${minimum}; ${this.kind} reports ${this.version}`;
-    console.info(`skipped: ${context.task.name}: ${reason}`);
     context.skip(reason);
   }
 
@@ -83,19 +82,15 @@ export class Target {
 
 export type TargetGetter = () => Target;
 
-/** The servers named by TARGET (etcd, quorate or both; both when unset). */
+/**
+ * The servers that TARGET names: quorate (the default), etcd or both. On etcd a test runs no quorate code and only
+ * validates its own expectations, so CI leaves that to the release check.
+ */
 export function targetKinds(): ServerKind[] {
-  const wanted = process.env['TARGET'] ?? 'both';
+  const wanted = process.env['TARGET'] ?? 'quorate';
   if (wanted === 'etcd' || wanted === 'quorate') return [wanted];
   if (wanted !== 'both') throw new Error(`TARGET must be etcd, quorate or both, not ${wanted}`);
   return ['etcd', 'quorate'];
-}
-
-/** Returns why servers of `kind` must be skipped, or undefined if they can run or TARGET requires them. */
-function missing(kind: ServerKind): string | undefined {
-  if (process.env['TARGET'] === kind) return undefined;
-  if (kind === 'etcd') return etcdBinDir() === undefined ? NO_ETCD : undefined;
-  return undefined;
 }
 
 /**
@@ -104,9 +99,7 @@ function missing(kind: ServerKind): string | undefined {
  */
 export function describeTargets(name: string, body: (target: TargetGetter) => void, options: ServerOptions = {}): void {
   for (const kind of targetKinds()) {
-    const reason = missing(kind);
-    if (reason !== undefined) console.info(`skipped: ${name} on ${kind}: ${reason}`);
-    describe.skipIf(reason !== undefined)(`${name} [${kind}]`, () => {
+    describe(`${name} [${kind}]`, () => {
       let started: Target | undefined;
       beforeAll(async () => {
         started = await Target.start(kind, options);

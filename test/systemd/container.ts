@@ -4,11 +4,16 @@ import { once } from 'node:events';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
+import { need, type Need } from '../support/needs.ts';
 import { until } from '../support/until.ts';
 
 /** undefined outside run.sh, even if the user has named a root: the containers need its namespaces. */
 export const SYSTEMD_ROOT: string | undefined =
   process.env['QUORATE_SYSTEMD_TESTS'] === 'yes' ? process.env['QUORATE_SYSTEMD_ROOT'] : undefined;
+export const SYSTEMD: Need = need(
+  'the namespaces that `npm run systemd:test` creates',
+  () => SYSTEMD_ROOT !== undefined,
+);
 const BOOT_TIMEOUT_MS = 180_000;
 /** With --keep-unit, a container takes over the control group of its process, so each needs its own. */
 const HIERARCHIES = existsSync('/sys/fs/cgroup/cgroup.controllers')

@@ -4,12 +4,11 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { workDirectory } from '../integration/cluster-commands/folder-machine.ts';
 import { parseSteps } from '../support/migration-guide.ts';
+import { lacks } from '../support/needs.ts';
 import { newS3Url, startMockS3 } from '../support/s3-server.ts';
 import { TlsWriter } from '../support/tls-writer.ts';
-import { Container, SYSTEMD_ROOT } from './container.ts';
+import { Container, SYSTEMD } from './container.ts';
 import { NEXT_VERSION, packNextRelease } from './next-release.ts';
-
-if (SYSTEMD_ROOT === undefined) console.warn('skipped: real systemd: needs root and containers (npm run systemd:test)');
 
 const SOON = { timeout: 120_000, interval: 2000 };
 const tutorial = parseSteps(readFileSync(join(import.meta.dirname, '../../docs/tutorial.md'), 'utf8'));
@@ -75,7 +74,7 @@ async function interruptDryRun(member: Container): Promise<void> {
   await vi.waitFor(async () => expect(await member.run(state)).toBe('activating\n'), SOON);
 }
 
-describe.skipIf(SYSTEMD_ROOT === undefined)('on real systemd', { timeout: 3_600_000 }, () => {
+describe.skipIf(lacks(SYSTEMD))('on real systemd', { timeout: 3_600_000 }, () => {
   test('a cluster loses no acknowledged write in its whole life', async () => {
     const work = workDirectory();
     const machine = (name: string): Promise<Container> => newMachine(work, name, addressOf(name));

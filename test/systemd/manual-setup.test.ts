@@ -4,10 +4,9 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { workDirectory } from '../integration/cluster-commands/folder-machine.ts';
 import { parseSteps } from '../support/migration-guide.ts';
+import { lacks } from '../support/needs.ts';
 import { TlsWriter } from '../support/tls-writer.ts';
-import { Container, SYSTEMD_ROOT } from './container.ts';
-
-if (SYSTEMD_ROOT === undefined) console.warn('skipped: real systemd: needs root and containers (npm run systemd:test)');
+import { Container, SYSTEMD } from './container.ts';
 
 const SOON = { timeout: 120_000, interval: 2000 };
 
@@ -33,7 +32,7 @@ async function setUpByHand(members: readonly Container[]): Promise<void> {
   for (const machine of members) await run(machine, 'backup');
 }
 
-test.skipIf(SYSTEMD_ROOT === undefined)(
+test.skipIf(lacks(SYSTEMD))(
   'a cluster that was set up by hand grows, shrinks and recovers with the commands',
   { timeout: 3_600_000 },
   async () => {

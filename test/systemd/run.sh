@@ -19,8 +19,7 @@ if [ ! -d "$QUORATE_SYSTEMD_ROOT" ]; then
   mv "$QUORATE_SYSTEMD_ROOT.partial" "$QUORATE_SYSTEMD_ROOT"
 fi
 QUORATE_ARCHIVE="${QUORATE_ARCHIVE:-$(npm run -s release -- "$(node -p process.arch)")}"
-export QUORATE_ARCHIVE QUORATE_SYSTEMD_ROOT QUORATE_SYSTEMD_TESTS=yes
-[[ "${1:--}" != -* ]] || set -- test/systemd "$@"
+export QUORATE_ARCHIVE QUORATE_SYSTEMD_ROOT QUORATE_SYSTEMD_TESTS=yes TEST_SUITE=systemd
 
 exec unshare --net --mount bash -ec '
   mount -t tmpfs tmpfs /run

@@ -4,12 +4,11 @@ import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
 import { workDirectory } from '../integration/cluster-commands/folder-machine.ts';
 import { parseSteps } from '../support/migration-guide.ts';
-import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
-import { Container, SYSTEMD_ROOT } from './container.ts';
+import { ETCD, lacks } from '../support/needs.ts';
+import { etcdBinDir } from '../support/real-etcd.ts';
+import { Container, SYSTEMD } from './container.ts';
 
 const ETCD_BIN_DIR = etcdBinDir();
-if (SYSTEMD_ROOT === undefined) console.warn('skipped: the runbook needs root and containers (npm run systemd:test)');
-else if (ETCD_BIN_DIR === undefined) console.warn(`skipped: the runbook needs etcdctl: ${NO_ETCD}`);
 
 const SOON = { timeout: 120_000, interval: 2000 };
 const RAISED_REVISION = 1_000_000_000;
@@ -218,7 +217,7 @@ async function loseQuorum(cluster: Cluster): Promise<void> {
   await cluster.expectWhole();
 }
 
-describe.skipIf(SYSTEMD_ROOT === undefined || ETCD_BIN_DIR === undefined)('on real systemd', () => {
+describe.skipIf(lacks(SYSTEMD, ETCD))('on real systemd', () => {
   test("the runbook's commands work, and lose no write", { timeout: 3_600_000 }, async () => {
     const cluster = new Cluster();
     await cluster.start();

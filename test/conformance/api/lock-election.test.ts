@@ -166,7 +166,6 @@ describeTargets('election service', (target) => {
   it('fails a waiting candidate whose lease is revoked, and never elects it', async (context) => {
     if (target().kind === 'etcd') {
       const reason = 'etcd elects it when its turn comes, without a key';
-      console.info(`skipped: ${context.task.name}: ${reason}`);
       context.skip(reason);
     }
     const { client } = target();
@@ -271,7 +270,6 @@ describeTargets('lock service during shutdown', (target) => {
     const { client, kind, server } = target();
     if (kind === 'etcd') {
       const reason = 'etcd does so too, but takes 7 s to stop';
-      console.info(`skipped: ${context.task.name}: ${reason}`);
       context.skip(reason);
     }
     const name = target().prefix();

@@ -160,7 +160,6 @@ describeTargets('txn validation', (target) => {
     const { client, kind } = target();
     if (kind === 'etcd') {
       const reason = 'it crashes etcd 3.5';
-      console.info(`skipped: ${context.task.name}: ${reason}`);
       context.skip(reason);
     }
     const key = `${target().prefix()}k`;

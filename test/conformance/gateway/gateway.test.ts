@@ -2,7 +2,7 @@
 import { request as httpRequest } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { http, type HttpResponse } from '../../support/http.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { Target } from '../../support/target.ts';
 
 interface Exchange {
@@ -15,10 +15,7 @@ const NOTED_HEADERS = /^(access-control-.*|content-type|grpc-metadata-.*|www-aut
 /** The timeout for reading from a response stream that stays open. */
 const STREAM_MS = 10_000;
 
-const reason = etcdBinDir() === undefined ? NO_ETCD : undefined;
-if (reason !== undefined) console.info(`skipped: comparison of the JSON gateway with etcd: ${reason}`);
-
-describe.skipIf(reason !== undefined)('the JSON gateway returns the same responses as etcd', () => {
+describe.skipIf(lacks(ETCD))('the JSON gateway returns the same responses as etcd', () => {
   let targets: Target[] = [];
 
   beforeAll(async () => {

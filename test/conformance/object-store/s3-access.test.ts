@@ -3,8 +3,9 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
+import { lacks } from '../../support/needs.ts';
 import { S3Proxy, type ProxyResponse, type ProxyOptions } from '../../support/s3-proxy.ts';
-import { checksSignatures, newS3Url, startS3, type S3Server } from '../../support/s3-server.ts';
+import { S3_MOCK, newS3Url, startS3, type S3Server } from '../../support/s3-server.ts';
 
 const folder = new CertificateFolder();
 let server: S3Server;
@@ -62,26 +63,23 @@ function watchKeys(proxy: S3Proxy, respond: (body: string) => ProxyResponse | un
   return keys;
 }
 
-test.skipIf(checksSignatures)(
-  'S3 access keys rotated in the credentials file are picked up within minutes',
-  async () => {
-    const proxy = await startProxy();
-    const keys = watchKeys(proxy);
-    const writeKey = (key: string): string =>
-      folder.write('credentials', `[default]\naws_access_key_id=${key}\naws_secret_access_key=secret\n`);
-    vi.stubEnv('AWS_ACCESS_KEY_ID', undefined);
-    vi.stubEnv('AWS_SECRET_ACCESS_KEY', undefined);
-    vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', writeKey('old-key'));
-    const store = await open(newS3Url(proxy.port));
-    await namesIn(store);
-    writeKey('new-key');
-    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * 60_000 });
-    await expect.poll(async () => [await namesIn(store), keys.at(-1)]).toEqual([[], 'new-key']);
-    expect(keys[0]).toBe('old-key');
-  },
-);
+test.skipIf(lacks(S3_MOCK))('S3 access keys rotated in the credentials file are picked up within minutes', async () => {
+  const proxy = await startProxy();
+  const keys = watchKeys(proxy);
+  const writeKey = (key: string): string =>
+    folder.write('credentials', `[default]\naws_access_key_id=${key}\naws_secret_access_key=secret\n`);
+  vi.stubEnv('AWS_ACCESS_KEY_ID', undefined);
+  vi.stubEnv('AWS_SECRET_ACCESS_KEY', undefined);
+  vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', writeKey('old-key'));
+  const store = await open(newS3Url(proxy.port));
+  await namesIn(store);
+  writeKey('new-key');
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * 60_000 });
+  await expect.poll(async () => [await namesIn(store), keys.at(-1)]).toEqual([[], 'new-key']);
+  expect(keys[0]).toBe('old-key');
+});
 
-test.skipIf(checksSignatures)(
+test.skipIf(lacks(S3_MOCK))(
   'exchanges a web identity token for role credentials, and renews them before they expire',
   async () => {
     const proxy = await startProxy();

@@ -12,6 +12,7 @@ import { removeLeftUploads, s3StoreOpener } from '#adapters/backup/s3/store.ts';
 import { PART_BYTES } from '#adapters/backup/s3/upload.ts';
 import { S3Requests } from '#adapters/backup/s3/requests.ts';
 import { readS3Settings } from '#adapters/backup/s3/settings.ts';
+import { lacks } from '../../support/needs.ts';
 import {
   CUT,
   S3Proxy,
@@ -20,7 +21,7 @@ import {
   type Handler,
   type PassingRequest,
 } from '../../support/s3-proxy.ts';
-import { checksSignatures, newS3Url, startS3, type S3Server } from '../../support/s3-server.ts';
+import { S3_MOCK, newS3Url, startS3, type S3Server } from '../../support/s3-server.ts';
 import { bytesOf, call, chunksOf, namesOf, textOf } from './objects.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
@@ -192,7 +193,7 @@ test('a download whose retries are all cut off without progress fails instead of
 });
 
 // This test changes the URL, which the signature covers.
-test.skipIf(checksSignatures)(
+test.skipIf(lacks(S3_MOCK))(
   'a listing tolerates empty and repeated pages, and fails on endless pagination',
   async () => {
     const names = ['first', ...Array.from({ length: 5 }, (_, i) => `name-${i}`)];
@@ -228,7 +229,7 @@ test.skipIf(checksSignatures)(
   },
 );
 
-test.skipIf(checksSignatures)(
+test.skipIf(lacks(S3_MOCK))(
   'a server that ignores If-None-Match, and so would overwrite objects, is refused',
   async () => {
     proxy.handler = (passing) => passing.forward({ without: 'if-none-match' });

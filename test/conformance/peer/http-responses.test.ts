@@ -10,12 +10,10 @@ import { HttpPeerCalls } from '#adapters/peer/http-peer-calls.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import type { PeerVersions } from '#server/peers/peer-transport.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
-import { NO_ETCD, etcdBinDir, startEtcd } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
+import { startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { RecordingHandler, TestNode } from '../../unit/adapters/peer/support/node.ts';
-
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
 interface PeerRequest {
   readonly method?: string;
@@ -83,7 +81,7 @@ class MirroredHandler extends RecordingHandler {
   }
 }
 
-describe.skipIf(!available)('the peer port returns the same HTTP response as etcd', () => {
+describe.skipIf(lacks(ETCD))('the peer port returns the same HTTP response as etcd', () => {
   let etcd: ServerProcess;
   let theirs: string;
   let ours: TestNode;

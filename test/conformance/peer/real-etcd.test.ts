@@ -9,17 +9,15 @@ import { MessageType } from '#core/gen/raftpb.ts';
 import { decodePutRequest, encodePutRequest } from '#core/gen/rpc.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
 import { freePort } from '../../support/free-port.ts';
-import { NO_ETCD, etcdBinDir, startEtcd, etcdIsAtLeast, etcdSeries } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
+import { startEtcd, etcdIsAtLeast, etcdSeries } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { until, WAIT_MS } from '../../support/until.ts';
 import { RaftMember } from './raft-member.ts';
 import { RecordingProxy } from './recording-proxy.ts';
 import { expectMessageStream, expectMsgAppStream } from './stream-bytes.ts';
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
-
-describe.skipIf(!available)("a two-member cluster of etcd and quorate's Raft", () => {
+describe.skipIf(lacks(ETCD))("a two-member cluster of etcd and quorate's Raft", () => {
   let etcd: ServerProcess;
   let ours: RaftMember;
   let proxy: RecordingProxy;

@@ -9,13 +9,11 @@ import { NodeClock } from '#adapters/platform/node-clock.ts';
 import type { OutgoingSnapshot } from '#server/peers/peer-transport.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
 import { freePort } from '../../support/free-port.ts';
-import { NO_ETCD, etcdBinDir, startEtcd } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
+import { startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 import { RaftMember } from './raft-member.ts';
-
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
 const SHA256_BYTES = 32;
 
@@ -51,7 +49,7 @@ function sourceOf(bytes: Uint8Array, onDone: (ok: boolean) => void): OutgoingSna
   return { sizeBytes: bytes.length, chunks, done: onDone };
 }
 
-describe.skipIf(!available)('snapshot transfer and member removal with etcd', () => {
+describe.skipIf(lacks(ETCD))('snapshot transfer and member removal with etcd', () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-peer-snapshot-'));
   const servers: ServerProcess[] = [];
   const calls = new HttpPeerCalls({ clock: new NodeClock() });

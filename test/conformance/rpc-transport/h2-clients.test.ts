@@ -1,6 +1,6 @@
 /** The h2 transport against independent HTTP/2 clients: Node's (nghttp2) with unusual settings, and h2load. */
 
-import { execFile, spawnSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import http2 from 'node:http2';
 import os from 'node:os';
@@ -12,6 +12,7 @@ import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
 import { startEchoServer, uint32s } from './echo-server.ts';
 import type { EchoServer } from './echo-server.ts';
 import { responseOf, grpcFrame, openCall, post } from './raw-http2.ts';
+import { lacks, program } from '../../support/needs.ts';
 
 describe('h2 transport with an nghttp2 client', () => {
   let server: EchoServer;
@@ -101,10 +102,7 @@ describe('h2 transport with an nghttp2 client', () => {
   });
 });
 
-const hasH2load = spawnSync('h2load', ['--version']).status === 0;
-if (!hasH2load) console.log('h2load is not installed: its test is skipped');
-
-it.skipIf(!hasH2load)('serves h2load without an error', async () => {
+it.skipIf(lacks(program('h2load')))('serves h2load without an error', async () => {
   const server = await startEchoServer((options) => new H2Transport(options));
   const dir = mkdtempSync(path.join(os.tmpdir(), 'h2load-'));
   const body = path.join(dir, 'body.bin');

@@ -4,6 +4,7 @@ import { randomInt } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
+import { IS_FULL_LENGTH } from '../../support/test-length.ts';
 import { WAIT_MS } from '../../support/until.ts';
 import { waitFor } from '../../support/wait-for.ts';
 import { EchoClient } from './echo-client.ts';
@@ -24,7 +25,7 @@ import {
 } from './frame-client.ts';
 
 /** FUZZ_SEED repeats a run; FUZZ_ROUNDS makes it longer. */
-const SEED = Number(process.env['FUZZ_SEED'] ?? randomInt(2 ** 31));
+const SEED = Number(process.env['FUZZ_SEED'] ?? (IS_FULL_LENGTH ? randomInt(2 ** 31) : 1));
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 400);
 
 const METHODS = ['Now', 'Later', 'Chat', 'Hold', 'Paused', 'Count', 'Fail', 'Bug', 'Nope', 'BadStream', 'Stall'];

@@ -6,11 +6,9 @@ import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { sendBadCertificate } from '#adapters/platform/tls/refusal-alert.ts';
 import { type Authority, CertificateFolder, type Issued } from '../../support/certificates.ts';
+import { lacks, program } from '../../support/needs.ts';
 import { describeSecureServers } from '../../support/secure-server.ts';
 import { WAIT_MS } from '../../support/until.ts';
-
-const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
-if (!hasOpenssl) console.info("skipped: a client that rejects the server's certificate: openssl is not installed");
 
 const SECOND = 1 / 86_400;
 const folder = new CertificateFolder();
@@ -114,7 +112,7 @@ describeSecureServers(
         .toMatch(/"error":"remote error: tls: bad certificate"/);
     });
 
-    test.skipIf(!hasOpenssl)('the server logs the alert of a client that rejects its certificate', async () => {
+    test.skipIf(lacks(program('openssl')))('the server logs the alert of a client that rejects its certificate', async () => {
       const connected = rig().peerUrl.replace('https://', '');
       const stranger = await folder.authority('stranger');
       const options = ['-connect', connected, '-CAfile', stranger.caFile, '-verify_return_error', '-tls1_2'];

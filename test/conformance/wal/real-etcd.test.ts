@@ -11,6 +11,7 @@ import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import type { RecoveredLog } from '#server/raft/durable-log.ts';
 import { writeSnapFile } from '#adapters/storage/snap/snap-files.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { StoredSnapshots } from '../../support/stored-snapshots.ts';
 import { RecordType } from '#adapters/storage/wal/format.ts';
 import { createWal, openWal } from '#adapters/storage/wal/open.ts';
@@ -20,14 +21,12 @@ import { SegmentReader } from '#adapters/storage/wal/segment-reader.ts';
 import type { Wal } from '#adapters/storage/wal/wal.ts';
 import type { WalOptions } from '#adapters/storage/wal/wal-options.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { NO_ETCD, etcdBinDir, etcdIsAtLeast, startEtcd } from '../../support/real-etcd.ts';
+import { etcdIsAtLeast, startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
 const fs = new NodeFileSystem();
 const root = mkdtempSync(join(tmpdir(), 'quorate-wal-etcd-'));
 const servers: ServerProcess[] = [];
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
 afterAll(async () => {
   for (const server of servers) await server.stop();
@@ -93,7 +92,7 @@ async function finished(wal: Wal): Promise<void> {
   await new Promise<void>((resolve, reject) => wal.close((error) => (error ? reject(error) : resolve())));
 }
 
-describe.runIf(available)('WAL compatibility with etcd', () => {
+describe.skipIf(lacks(ETCD))('WAL compatibility with etcd', () => {
   let dataDir: string;
   const expected = Array.from({ length: 60 }, (_, i) => `key${i}=${'v'.repeat(i * 7)}`);
   let log: RecoveredLog;

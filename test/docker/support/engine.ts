@@ -3,18 +3,17 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { etcdImage } from './etcd-image.ts';
+import { type Need } from '../../support/needs.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const IMAGE = 'quorate:test';
 const run = promisify(execFile);
 
-/** Why there is no engine, as reported by scripts/docker/with-engine.sh. Undefined if there is one. */
-export const NO_ENGINE =
+/** A Docker engine, as reported by scripts/docker/with-engine.sh. */
+export const ENGINE: Need = () =>
   process.env['QUORATE_DOCKER'] === 'yes'
     ? undefined
     : (process.env['QUORATE_NO_DOCKER'] ?? 'tests in containers run by `npm run docker:test`');
-
-if (NO_ENGINE !== undefined) console.warn(`skipped: ${NO_ENGINE}`);
 
 /** DOCKER_TESTS=long selects the longer tests. */
 export const isLong = process.env['DOCKER_TESTS'] === 'long';

@@ -8,16 +8,14 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { expectError } from '../../support/expect-error.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { lowerStorageForEtcd } from '../../support/openable-storage.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { etcdBinDir, startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { text } from '../../support/values.ts';
-
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
 const FLAGS = ['--bcrypt-cost=4'];
 
@@ -208,7 +206,7 @@ describe('JSON web tokens', () => {
     return [etcd, ours];
   }
 
-  test.skipIf(!available)('issued by etcd are accepted by quorate, and vice versa', async () => {
+  test.skipIf(lacks(ETCD))('issued by etcd are accepted by quorate, and vice versa', async () => {
     const [etcd, ours] = await startMixed();
     for (const member of [etcd, ours]) {
       const user = await loginAt(member, 'user', 'secret');
@@ -224,7 +222,7 @@ describe('JSON web tokens', () => {
     }
   });
 
-  test.skipIf(!available)(
+  test.skipIf(lacks(ETCD))(
     'of root with an outdated auth revision cannot put, but can revoke a lease, and etcd and quorate members agree',
     async () => {
       const [etcd, ours] = await startMixed();
@@ -254,7 +252,7 @@ describe('JSON web tokens', () => {
   });
 });
 
-describe.skipIf(!available)('authentication in a mixed cluster with etcd', () => {
+describe.skipIf(lacks(ETCD))('authentication in a mixed cluster with etcd', () => {
   let cluster: TestCluster;
 
   afterEach(async () => {

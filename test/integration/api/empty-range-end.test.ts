@@ -1,14 +1,11 @@
 /** etcd before 3.7.5 reads an empty `range_end` in a log entry as "all keys from this one", and would diverge. */
 import { expect, test } from 'vitest';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { keysOf } from '../../support/values.ts';
 import { field } from '../../support/wire-field.ts';
 
-const hasEtcd = etcdBinDir() !== undefined;
-if (!hasEtcd) console.warn(`skipped: an empty range_end in a mixed cluster: ${NO_ETCD}`);
-
-test.skipIf(!hasEtcd)(
+test.skipIf(lacks(ETCD))(
   'an explicitly empty range_end that is sent to quorate means one key on an etcd member too',
   { timeout: 120_000 },
   async () => {

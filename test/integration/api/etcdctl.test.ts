@@ -3,16 +3,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { etcdctl, parseEndpointStatus, RunningTool, type ToolOptions } from '../../support/etcdctl.ts';
-import { etcdBinDir, etcdIsAtLeast, NO_ETCD } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
+import { etcdIsAtLeast } from '../../support/real-etcd.ts';
 import { Target } from '../../support/target.ts';
+import { IS_FULL_LENGTH } from '../../support/test-length.ts';
 
 /**
  * Runs the same etcdctl commands against etcd and quorate. The output must be the same, apart from IDs, ports and
  * times.
  */
-
-const reason = etcdBinDir() === undefined ? NO_ETCD : undefined;
-if (reason !== undefined) console.info(`skipped: etcdctl: ${reason}`);
 
 /** A target, and the transcript of the commands run against it. */
 class Session {
@@ -72,7 +71,7 @@ class Session {
 
 type Scenario = (session: Session) => Promise<void>;
 
-describe.skipIf(reason !== undefined)('etcdctl', () => {
+describe.skipIf(lacks(ETCD))('etcdctl', () => {
   const sessions: Session[] = [];
   let folder = '';
 
@@ -256,7 +255,6 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
   it('downgrade validate, enable and cancel work against both servers', { timeout: 60_000 }, async (context) => {
     if (!etcdIsAtLeast('3.6')) {
       const text = 'etcdctl has it since 3.6';
-      console.info(`skipped: ${context.task.name}: ${text}`);
       context.skip(text);
     }
     for (const { endpoint, target } of sessions) {
@@ -416,9 +414,8 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
   });
 
   it('check perf passes under the small load on both servers', { timeout: 200_000 }, async (context) => {
-    if (process.env['CHECK_PERF'] === undefined) {
-      console.info('skipped: check perf takes a minute for each server; set CHECK_PERF=1');
-      context.skip('takes a minute for each server; set CHECK_PERF=1');
+    if (!IS_FULL_LENGTH && process.env['CHECK_PERF'] === undefined) {
+      context.skip('`etcdctl check perf` takes a minute for each server; set CHECK_PERF=1');
     }
     for (const { endpoint } of sessions) {
       const check = await etcdctl(endpoint, ['check', 'perf', '--load=s'], { timeoutMs: 90_000 });

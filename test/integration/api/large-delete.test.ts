@@ -3,8 +3,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { afterEach, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import type { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 
 withBundleForFile();
@@ -70,10 +70,7 @@ describe('a delete of very many keys', () => {
     },
   );
 
-  const withEtcd = etcdBinDir() === undefined ? test.skip : test;
-  if (etcdBinDir() === undefined) console.warn(`skipped: a large delete beside etcd: ${NO_ETCD}`);
-
-  withEtcd(
+  test.skipIf(lacks(ETCD))(
     'by DeleteRange, lease revocation or txn leaves etcd and quorate members with the same hash',
     { timeout: 180_000 },
     async () => {

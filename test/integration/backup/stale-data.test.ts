@@ -5,7 +5,8 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, expect, test, vi } from 'vitest';
-import { NO_ETCD, etcdBinDir, etcdToolPath, startEtcd } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
+import { etcdToolPath, startEtcd } from '../../support/real-etcd.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import { startBucket } from './bucket.ts';
@@ -111,7 +112,7 @@ test('--force-new-cluster lets a volume older than the backup start, but the sam
 test.for(['quorate restore', 'etcdutl'])(
   'a member keeps an older state that was deliberately restored by %s, across restarts',
   async (tool, { skip }) => {
-    skip(tool === 'etcdutl' && etcdBinDir() === undefined, NO_ETCD);
+    skip(tool === 'etcdutl' && lacks(ETCD));
     const member = await SoleMember.start(cleanups);
     const { destination, server } = member;
     const file = join(destination.dir, 'old.db');
@@ -189,7 +190,7 @@ test('a member whose backup holds data refuses a volume that was bootstrapped em
 test("a member with --restore-from migrates etcd's directory, and refuses a rollback to it once the backup has newer writes", async ({
   skip,
 }) => {
-  skip(etcdBinDir() === undefined, NO_ETCD);
+  skip(lacks(ETCD));
   const member = await SoleMember.start(cleanups);
   await member.server.kill();
   await member.loseVolume();

@@ -2,10 +2,11 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
-import { ControlPlane, NO_CONTROL_PLANE } from '../../support/control-plane.ts';
+import { ControlPlane, CONTROL_PLANE } from '../../support/control-plane.ts';
 import { FolderMachine, workDirectory } from './folder-machine.ts';
+import { lacks } from '../../support/needs.ts';
 
-test.skipIf(NO_CONTROL_PLANE)('an API server runs on the printed block', { timeout: 600_000 }, async () => {
+test.skipIf(lacks(CONTROL_PLANE))('an API server runs on the printed block', { timeout: 600_000 }, async () => {
   const work = workDirectory();
   const q1 = new FolderMachine(work, 'q1', '::1');
   await q1.run('init', ...q1.identity);

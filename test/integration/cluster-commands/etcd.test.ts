@@ -8,18 +8,16 @@ import { expect, onTestFinished, test } from 'vitest';
 import { Authority, newKey } from '#tools/cluster/authority.ts';
 import { neededUpgrade } from '#tools/doctor/environment.ts';
 import { freePort } from '../../support/free-port.ts';
-import { etcdBinDir, etcdToolPath, NO_ETCD } from '../../support/real-etcd.ts';
+import { ETCD, lacks, need, optional } from '../../support/needs.ts';
+import { etcdBinDir, etcdToolPath } from '../../support/real-etcd.ts';
 import { TlsWriter } from '../../support/tls-writer.ts';
 import { FolderMachine, workDirectory } from './folder-machine.ts';
 
 const version =
   etcdBinDir() && /Version: (\S+)/.exec(execFileSync(etcdToolPath('etcd'), ['--version'], { encoding: 'utf8' }))?.[1];
 const isTooOld = version !== undefined && neededUpgrade(version) !== undefined;
-if (version === undefined) console.warn(`skipped: ${NO_ETCD}`);
-else if (isTooOld) console.warn(`skipped: joining etcd: ${version} is too old; set ETCD_BIN_DIR to a newer one`);
-else console.warn(`skipped: the refusal of an old etcd: ${version} may be joined`);
 
-test.runIf(isTooOld)(
+test.skipIf(lacks(ETCD, optional(need('an etcd that is too old to join', () => isTooOld))))(
   'join refuses an etcd that is too old, and leave removes its member',
   { timeout: 600_000 },
   async () => {
@@ -31,7 +29,7 @@ test.runIf(isTooOld)(
   },
 );
 
-test.runIf(version !== undefined && !isTooOld)(
+test.skipIf(lacks(ETCD, optional(need('an etcd in ETCD_BIN_DIR that is new enough to join', () => !isTooOld))))(
   'three etcd members become three quorate members',
   { timeout: 1_200_000 },
   async () => {

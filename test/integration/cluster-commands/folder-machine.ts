@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished } from 'vitest';
+import { freePorts } from '../../support/free-port.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import { until } from '../../support/until.ts';
 
@@ -28,12 +29,16 @@ export function workDirectory(): string {
   return work;
 }
 
+const PORTS_PER_MACHINE = 3;
+const MACHINES_MAX = 80;
+const FIRST_PORT = await freePorts(PORTS_PER_MACHINE * MACHINES_MAX);
+let machines = 0;
+
 export class FolderMachine {
   readonly name: string;
   readonly dir: string;
   readonly address: string;
-  /** Below the ports that other tests take. */
-  readonly port: number = 10_000 + 3 * randomInt(3000);
+  readonly port: number = FIRST_PORT + PORTS_PER_MACHINE * (machines++ % MACHINES_MAX);
   /** For commands and for the member. */
   env: NodeJS.ProcessEnv = {};
   /** Whether the member is started when a command says so. */

@@ -10,14 +10,14 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import { freePort } from '../../support/free-port.ts';
 import { NameServer, whyNoNameServer } from '../../support/name-server.ts';
+import { ETCD, etcdSince, lacks } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, etcdToolPath, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { etcdToolPath, startEtcd } from '../../support/real-etcd.ts';
 import { type Command, ServerProcess, type ServerKind } from '../../support/server-process.ts';
 import { text } from '../../support/values.ts';
 
-const hasEtcd = etcdBinDir() !== undefined;
-if (!hasEtcd) console.warn(`skipped with etcd: ${NO_ETCD}`);
+const hasEtcd = !lacks(ETCD);
 const DOMAIN = 'discovery.test';
 
 withBundleForFile();
@@ -76,9 +76,8 @@ async function startAll(
 }
 
 const noNames = await whyNoNameServer();
-if (noNames !== undefined) console.warn(`skipped: discovery by SRV records: ${noNames}`);
 
-describe.skipIf(noNames !== undefined)('discovery by DNS SRV records', () => {
+describe.skipIf(lacks(() => noNames))('discovery by DNS SRV records', () => {
   let names: NameServer;
   const certificates = new CertificateFolder();
 
@@ -114,7 +113,7 @@ describe.skipIf(noNames !== undefined)('discovery by DNS SRV records', () => {
     });
   }
 
-  test.skipIf(!hasEtcd)('one etcd member and two quorate members bootstrap a cluster', async () => {
+  test.skipIf(lacks(ETCD))('one etcd member and two quorate members bootstrap a cluster', async () => {
     const found = await members(['etcd', 'quorate', 'quorate'], 'http', 'mixed');
     const servers = await startAll(found);
     await expectOneCluster(
@@ -142,7 +141,7 @@ describe.skipIf(noNames !== undefined)('discovery by DNS SRV records', () => {
     expect(servers[0]?.running).toBe(true);
   });
 
-  test.skipIf(!hasEtcd)(
+  test.skipIf(lacks(ETCD))(
     'with TLS and no peer CA file, peer certificates are verified against the discovery domain',
     async () => {
       const found = await members(['etcd', 'quorate', 'quorate'], 'https', 'tls');
@@ -181,18 +180,6 @@ describe.skipIf(noNames !== undefined)('discovery by DNS SRV records', () => {
     }
   });
 });
-
-/** etcd has v3 discovery since 3.6. */
-async function whyNoMixedDiscovery(): Promise<string | undefined> {
-  if (!hasEtcd) return NO_ETCD;
-  const { out } = await outputOf(commandOf('etcd'), ['--version']);
-  const [, version = ''] = /etcd Version: (\S+)/.exec(out) ?? [];
-  const [major = 0, minor = 0] = version.split('.').map(Number);
-  return major > 3 || minor >= 6 ? undefined : `v3 discovery came with etcd 3.6; this one is ${version}`;
-}
-const noMixed = await whyNoMixedDiscovery();
-if (noMixed !== undefined)
-  console.warn(`skipped: etcd and quorate discovering each other through a registry: ${noMixed}`);
 
 describe('discovery through a v3 discovery service', () => {
   const TOKEN = 'a-token';
@@ -272,7 +259,8 @@ describe('discovery through a v3 discovery service', () => {
     },
   );
 
-  test.skipIf(noMixed !== undefined)(
+  // etcd has v3 discovery since 3.6.
+  test.skipIf(lacks(etcdSince('3.6')))(
     'two etcd members and one quorate member bootstrap a cluster with one token',
     async () => {
       const { server, client } = await registry('quorate');

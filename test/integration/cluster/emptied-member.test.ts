@@ -5,13 +5,12 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { text } from '../../support/values.ts';
 
-const HAS_ETCD = etcdBinDir() !== undefined;
-if (!HAS_ETCD) console.info(`some tests are skipped: ${NO_ETCD}`);
+const HAS_ETCD = !lacks(ETCD);
 const EXISTING = ['--initial-cluster-state=existing'];
 
 let cluster: TestCluster | undefined;

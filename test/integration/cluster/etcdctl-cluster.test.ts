@@ -7,11 +7,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { ClusterSession } from '../../support/cluster-session.ts';
 import { parseEndpointStatus, type RunningTool } from '../../support/etcdctl.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { until } from '../../support/until.ts';
-
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
 /** How long a member must have been connected to count as healthy. */
 const HEALTHY_MS = 5500;
@@ -21,7 +18,7 @@ const ALL = 'm1,m2,m3';
 
 type Scenario = (session: ClusterSession) => Promise<void>;
 
-describe.skipIf(!available)('etcdctl on three members', () => {
+describe.skipIf(lacks(ETCD))('etcdctl on three members', () => {
   const sessions: ClusterSession[] = [];
 
   withBundleForFile();

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import type { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -22,7 +22,7 @@ describe('no client request through a follower fails when', () => {
     ['etcd', 'SIGSTOP'],
     ['etcd', 'SIGTERM'],
   ] as const)('the %s leader receives %s', { timeout: 60_000 }, async ([kind, signal], { skip }) => {
-    if (kind === 'etcd' && etcdBinDir() === undefined) skip(NO_ETCD);
+    skip(kind === 'etcd' && lacks(ETCD));
     const cluster = await TestCluster.start([kind, 'quorate', 'quorate']);
     onTestFinished(() => cluster.stop());
     const [leader, ...followers] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];

@@ -1,12 +1,12 @@
 /** Tests the local three-member cluster of `npm run cluster`, without its setup step. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { freePorts } from '../../support/free-port.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { text } from '../../support/values.ts';
 
@@ -87,8 +87,7 @@ function isAlive(pid: number): boolean {
 }
 
 test('`npm run cluster` starts three members, restarts a killed one, stops all on Ctrl-C, and keeps the data', async () => {
-  // Below the port range of other tests, because a restarted member needs its port again seconds later.
-  const args = [`--base-port=${randomInt(11_000, 19_900)}`, `--data-dir=${join(dir, 'three')}`];
+  const args = [`--base-port=${await freePorts(30)}`, `--data-dir=${join(dir, 'three')}`];
   const first = new LocalCluster(...args);
   const endpoints = await first.endpoints();
   expect(endpoints).toHaveLength(3);

@@ -4,16 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { text } from '../../support/values.ts';
 
-const HAS_ETCD = etcdBinDir() !== undefined;
-if (!HAS_ETCD) console.info(`some tests are skipped: ${NO_ETCD}`);
+const HAS_ETCD = !lacks(ETCD);
 const PEER_KINDS: readonly ServerKind[] = HAS_ETCD ? ['quorate', 'etcd'] : ['quorate'];
 const FLAGS = ['--strict-reconfig-check=false'];
 const OPTIONS = { readyTimeoutMs: 60_000 };

@@ -8,14 +8,11 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { stringify } from 'yaml';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { type GuideMember, MigrationGuide, readSteps } from '../../support/migration-guide.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 import { until } from '../../support/until.ts';
 
 vi.setConfig({ testTimeout: 180_000 });
-
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped, except for quorum loss: ${NO_ETCD}`);
 
 const member = (name: string, host: number): GuideMember => ({ name, host, kind: 'quorate' });
 const [q1, q2, q3] = [member('q1', 11), member('q2', 12), member('q3', 13)];
@@ -122,7 +119,7 @@ test('--force-new-cluster on the newest survivor loses no acknowledged write', a
   expect(await keysOf(q1)).toEqual([...keys, 'k99']);
 });
 
-test.skipIf(!available)('the runbook for replacing a killed member gives its successor all keys', async () => {
+test.skipIf(lacks(ETCD))('the runbook for replacing a killed member gives its successor all keys', async () => {
   await put(q1, ['k1', 'k2']);
   await guide.kill('q3');
   await run(q1, 'replace');

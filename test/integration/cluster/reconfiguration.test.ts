@@ -5,16 +5,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
-
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
 /** How long a member must have been connected to count as healthy. */
 const HEALTHY_MS = 5500;
 
-describe.skipIf(!available)('membership changes', () => {
+describe.skipIf(lacks(ETCD))('membership changes', () => {
   let cluster: TestCluster;
 
   withBundleForFile();

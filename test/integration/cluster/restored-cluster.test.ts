@@ -9,10 +9,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, etcdIsAtLeast, etcdToolPath, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
-import { releasedQuorate, releaseMissing } from '../../support/released-quorate.ts';
+import { etcdIsAtLeast, etcdToolPath, startEtcd } from '../../support/real-etcd.ts';
+import { releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { ServerKind, ServerProcess } from '../../support/server-process.ts';
 import { TestCluster, type ClusterMember, type MemberIdentity } from '../../support/test-cluster.ts';
@@ -20,8 +21,7 @@ import { until } from '../../support/until.ts';
 
 const KEYS = 20;
 const TOKEN = '--initial-cluster-token=restored';
-const HAS_ETCD = etcdBinDir() !== undefined;
-if (!HAS_ETCD) console.info(`some tests are skipped: ${NO_ETCD}`);
+const HAS_ETCD = !lacks(ETCD);
 
 type Tool = 'quorate' | 'etcdutl';
 const TOOLS: readonly Tool[] = HAS_ETCD ? ['quorate', 'etcdutl'] : ['quorate'];
@@ -117,7 +117,7 @@ describe.each(TOOLS)('a cluster restored with %s', (tool) => {
     expect(await keysInTime(added)).toBe(KEYS);
   });
 
-  test.runIf(HAS_ETCD)('replicates all restored keys to an etcd member that is added later', async () => {
+  test.skipIf(lacks(ETCD))('replicates all restored keys to an etcd member that is added later', async () => {
     // An etcd member older than the cluster version would refuse to join. The snapshot sets that version, and the
     // initial member keeps it.
     const ofEtcd = await savedBy(() => startEtcd());
@@ -181,8 +181,7 @@ describe('a member started empty beside two that were restored', () => {
 
 describe('an upgraded member that joined a restored cluster under 0.1.0 and never received the restored keys', () => {
   test('cannot be made leader until it is restarted with an empty directory and has recovered all keys', async (context) => {
-    const missing = await releaseMissing();
-    if (missing !== undefined) return context.skip(missing);
+    context.skip(lacks(releaseCommit('0.1.0')));
     const released = await releasedQuorate();
     const file = await savedBy(() => startQuorate({}, released));
     cluster = await TestCluster.start(['quorate'], [TOKEN], {

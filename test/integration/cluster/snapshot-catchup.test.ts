@@ -6,12 +6,9 @@ import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
-
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
 /** Compact the Raft log early. */
 const FLAGS = ['--snapshot-count=20', '--experimental-snapshot-catchup-entries=5'];
@@ -23,7 +20,7 @@ const authority = await folder.authority('peers');
 const certificateFlags = authority.peerFlags(await authority.issue('member'));
 afterAll(() => folder.remove());
 
-describe.skipIf(!available)('a Raft snapshot', () => {
+describe.skipIf(lacks(ETCD))('a Raft snapshot', () => {
   let cluster: TestCluster;
 
   withBundleForFile();

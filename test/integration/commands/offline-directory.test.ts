@@ -5,17 +5,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { startEtcd } from '../../support/real-etcd.ts';
 import { readEverything, writeRichData } from '../../support/rich-data.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped for etcd's directories: ${NO_ETCD}`);
+const available = !lacks(ETCD);
 
 let dir: string;
 

@@ -1,5 +1,5 @@
 /** The commands that only read a data directory: their path arguments, read-only volumes and interruption. */
-import { execFile, spawn, spawnSync } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, renameSync, rmSync, watch } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { lockIdle } from '#member/offline/idle-directory.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { ability, lacks } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
@@ -20,8 +21,7 @@ const dataDir = join(dir, 'data');
 const snapshot = join(dir, 'snapshot.db');
 /** Arguments of unshare: mounts the next argument read-only, and runs the rest. */
 const READ_ONLY = ['-m', 'sh', '-c', 'mount --bind -o ro "$0" "$0" && exec "$@"'];
-const canMount = spawnSync('unshare', [...READ_ONLY, dir, 'true']).status === 0;
-if (!canMount) console.info('skipped: commands on a read-only volume: no permission to mount');
+const MOUNTS = ability('permission to mount', 'unshare', ...READ_ONLY, dir, 'true');
 
 beforeAll(async () => {
   const server = await startQuorate({ dataDir });
@@ -57,7 +57,7 @@ test("while a reader holds the data directory's lock, `verify` runs, but `to-etc
   await expect(startQuorate({ dataDir })).rejects.toThrow('is in use by another process');
 });
 
-test.runIf(canMount).each(['verify', 'usage', 'inspect', 'snapshot save a.db', 'snapshot save b.db --salvage'])(
+test.skipIf(lacks(MOUNTS)).each(['verify', 'usage', 'inspect', 'snapshot save a.db', 'snapshot save b.db --salvage'])(
   '%s works if the directory and TMPDIR are read-only',
   async (command) => {
     const { file, args } = quorateCommand();

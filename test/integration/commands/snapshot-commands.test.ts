@@ -6,18 +6,16 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { bucketsOf, recordsOf, snapOf } from '../../support/database-contents.ts';
 import { freePort } from '../../support/free-port.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { lowerStorageForEtcd } from '../../support/openable-storage.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, etcdToolPath, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { etcdToolPath, startEtcd } from '../../support/real-etcd.ts';
 import { loginAsRoot, readEverything, writeRichData, type Everything } from '../../support/rich-data.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
-
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
 const LOGIN = ['--user', 'root:secret'];
 
@@ -33,7 +31,7 @@ function comparable(status: string): unknown {
   return { hash, revision, totalSize };
 }
 
-describe.skipIf(!available)('snapshot commands', () => {
+describe.skipIf(lacks(ETCD))('snapshot commands', () => {
   let dir: string;
   /** Snapshots of etcd and of quorate, each saved by quorate's command and by etcdctl. */
   const snapshots: Record<string, string> = {};

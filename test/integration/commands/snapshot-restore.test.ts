@@ -4,10 +4,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { lowerStorageForEtcd, storageIs } from '../../support/openable-storage.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, etcdSeries, etcdToolPath, NO_ETCD, startEtcd, type EtcdTool } from '../../support/real-etcd.ts';
+import { etcdSeries, etcdToolPath, startEtcd, type EtcdTool } from '../../support/real-etcd.ts';
 import { readEverything, writeRichData } from '../../support/rich-data.ts';
 import { until } from '../../support/until.ts';
 
@@ -28,11 +29,7 @@ function run(tool: EtcdTool, ...args: string[]): string {
 }
 
 it("a snapshot restored by etcdutl starts a real etcd with all of quorate's data", async (context) => {
-  if (etcdBinDir() === undefined) {
-    console.info(`skipped: ${NO_ETCD}`);
-    context.skip(NO_ETCD);
-    return;
-  }
+  context.skip(lacks(ETCD));
   const quorate = await startQuorate();
   const client = new RawClient(quorate.endpoint);
   await writeRichData(client);

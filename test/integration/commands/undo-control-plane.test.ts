@@ -3,7 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { DeletionList } from '#tools/cli/undo/list-deletions.ts';
 import type { PlanReport } from '#tools/cli/undo/plan-report.ts';
-import { ControlPlane, NO_CONTROL_PLANE } from '../../support/control-plane.ts';
+import { ControlPlane, CONTROL_PLANE } from '../../support/control-plane.ts';
+import { lacks } from '../../support/needs.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { Target } from '../../support/target.ts';
 
@@ -110,7 +111,7 @@ async function expectRecordedState(afterMs: number): Promise<void> {
   for (const [command, printed] of recorded) expect.soft(await plane.kubectl(command), command).toBe(printed);
 }
 
-describe.skipIf(NO_CONTROL_PLANE)('undo in a Kubernetes control plane without encryption at rest', OPTIONS, () => {
+describe.skipIf(lacks(CONTROL_PLANE))('undo in a Kubernetes control plane without encryption at rest', OPTIONS, () => {
   useControlPlane(false);
 
   beforeAll(async () => {
@@ -180,7 +181,7 @@ describe.skipIf(NO_CONTROL_PLANE)('undo in a Kubernetes control plane without en
     expectRecordedState(SURVIVAL_MS));
 });
 
-describe.skipIf(NO_CONTROL_PLANE)('undo in a Kubernetes control plane with encryption at rest', OPTIONS, () => {
+describe.skipIf(lacks(CONTROL_PLANE))('undo in a Kubernetes control plane with encryption at rest', OPTIONS, () => {
   useControlPlane(true);
 
   test('restores a namespace with a StatefulSet, and a CRD with its objects', async () => {

@@ -8,8 +8,9 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { databasePath } from '../../support/file-damage.ts';
 import { startFilled, THREE, terminate } from '../../support/filled-cluster.ts';
 import { freePort } from '../../support/free-port.ts';
+import { ETCD, etcdSince, lacks } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
-import { etcdBinDir, etcdIsAtLeast, etcdToolPath, fetchEtcd35, NO_ETCD } from '../../support/real-etcd.ts';
+import { etcdToolPath, fetchEtcd35 } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
 import { BackupDestination } from '../backup/backup-destination.ts';
@@ -27,7 +28,7 @@ function isTooOld(version: string): boolean {
 
 /** The first member leads. */
 async function start({ skip, onTestFinished }: TestContext, kinds: ServerKind[]) {
-  if (kinds.includes('etcd') && etcdBinDir() === undefined) skip(NO_ETCD);
+  skip(kinds.includes('etcd') && lacks(ETCD));
   const backup = await BackupDestination.make();
   onTestFinished(() => backup.remove());
   const cluster = await TestCluster.start(kinds, ['--strict-reconfig-check=false'], {
@@ -162,7 +163,7 @@ describe('doctor', { concurrent: true }, () => {
   });
 
   test('reports etcd members that are two minor versions apart', async ({ skip, onTestFinished }) => {
-    if (etcdBinDir() === undefined || !etcdIsAtLeast('3.7')) skip('needs etcd 3.7 or later in ETCD_BIN_DIR');
+    skip(lacks(etcdSince('3.7')));
     const etcd35 = await fetchEtcd35().catch((error) => skip(`needs etcd 3.5 too: ${String(error)}`));
     // etcd 3.5 runs in place of the quorate member.
     const cluster = await TestCluster.start(['quorate', 'etcd'], [], { quorate: etcd35 });

@@ -15,10 +15,11 @@ import { FaultyDisks, faultyDisksUnavailable } from '../../support/faulty-disk.t
 import { terminate } from '../../support/filled-cluster.ts';
 import { freePort } from '../../support/free-port.ts';
 import { sample } from '../../support/metrics.ts';
+import { ETCD, lacks, need, optional } from '../../support/needs.ts';
 import { promqlUse } from '../../support/promql.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, etcdIsAtLeast, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { etcdIsAtLeast, startEtcd } from '../../support/real-etcd.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
 import type { Command, ServerKind, ServerOptions } from '../../support/server-process.ts';
 import { waitFor } from '../../support/wait-for.ts';
@@ -39,7 +40,7 @@ async function start(
   options: ServerOptions = {},
   command?: Command,
 ) {
-  if (kind === 'etcd' && etcdBinDir() === undefined) skip(NO_ETCD);
+  skip(kind === 'etcd' && lacks(ETCD));
   const server = await (kind === 'etcd' ? startEtcd(options) : startQuorate(options, command));
   const client = new RawClient(server.endpoint);
   onTestFinished(() => server.stop());
@@ -55,8 +56,7 @@ function metricsOfAlert(name: string): string[] {
 
 describe('doctor', { concurrent: true }, () => {
   test('reports unreadable files, failed scrubs, and a slow and a stalled disk', async (context) => {
-    const unavailable = faultyDisksUnavailable();
-    if (unavailable !== undefined) context.skip(unavailable);
+    context.skip(lacks(faultyDisksUnavailable));
     const disks = new FaultyDisks();
     context.onTestFinished(() => disks.remove());
     const { server, client } = await start(context, 'quorate', { dataDir: disks.dataDir('n1') }, disks.command);
@@ -299,7 +299,7 @@ describe('doctor', { concurrent: true }, () => {
   });
 
   test('reports the quota of etcd 3.5 as unknown without its metrics', async (context) => {
-    if (etcdBinDir() === undefined || etcdIsAtLeast('3.6')) context.skip('needs etcd 3.5: later ones report the quota');
+    context.skip(lacks(ETCD, optional(need('etcd 3.5', () => !etcdIsAtLeast('3.6')))));
     const flags = [`--listen-client-http-urls=http://127.0.0.1:${await freePort()}`];
     const { server } = await start(context, 'etcd', { flags });
     expect((await examine(server, '--command-timeout=1s')).quota).toMatch(/^unknown \[n1\] cannot read the metrics/);

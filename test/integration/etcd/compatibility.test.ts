@@ -16,22 +16,12 @@ import { samplesOf } from '../../support/exposition.ts';
 import { freePort } from '../../support/free-port.ts';
 import { http } from '../../support/http.ts';
 import { scrape } from '../../support/metrics.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
-import {
-  etcdBinDir,
-  etcdIsAtLeast,
-  etcdSeries,
-  etcdToolPath,
-  type EtcdTool,
-  NO_ETCD,
-  startEtcd,
-} from '../../support/real-etcd.ts';
+import { etcdIsAtLeast, etcdSeries, etcdToolPath, type EtcdTool, startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.info(`skipped: compatibility: ${NO_ETCD}`);
-
-describe.skipIf(!available)('the compatibility tables match quorate and etcd', () => {
+describe.skipIf(lacks(ETCD))('the compatibility tables match quorate and etcd', () => {
   const servers: { server: ServerProcess; metricsPort: number }[] = [];
 
   beforeAll(async () => {
@@ -123,7 +113,7 @@ describe("the table of etcd's tool commands", () => {
     },
   );
 
-  it.skipIf(!available)('lists every command of etcdctl and etcdutl', () => {
+  it.skipIf(lacks(ETCD))('lists every command of etcdctl and etcdutl', () => {
     const ofThisEtcd = ({ since, until }: ToolCommand): boolean =>
       (since === undefined || etcdIsAtLeast(since)) && (until === undefined || etcdSeries() <= until);
     expect(names(ETCDCTL_COMMANDS.filter(ofThisEtcd))).toEqual(etcdctlCommands());

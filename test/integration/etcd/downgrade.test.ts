@@ -4,12 +4,12 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
 import { expectError } from '../../support/expect-error.ts';
-import { etcdBinDir, NO_ETCD, etcdIsAtLeast, etcdSeries } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
+import { etcdIsAtLeast, etcdSeries } from '../../support/real-etcd.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { text } from '../../support/values.ts';
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
+const available = !lacks(ETCD);
 
 /** How long a member must have been connected to count as healthy. */
 const HEALTHY_MS = 5500;
@@ -19,7 +19,7 @@ const DECIDED = { timeout: 20_000 };
 const STEPS = available && etcdSeries() === '3.6' ? ['3.6'] : ['3.6', '3.5'];
 const LAST = STEPS.at(-1) ?? '';
 
-describe.skipIf(!available)('a cluster downgrade', () => {
+describe.skipIf(lacks(ETCD))('a cluster downgrade', () => {
   let cluster: TestCluster;
   let ours: ClusterMember;
 
@@ -72,7 +72,6 @@ describe.skipIf(!available)('a cluster downgrade', () => {
   test('completes when an etcd member of the target version joins, which keeps the data after the quorate member is removed', async (context) => {
     if (etcdIsAtLeast('3.7')) {
       const reason = `the real etcd is ${etcdSeries()}, which a cluster at ${LAST} does not go on to`;
-      console.info(`skipped: ${context.task.name}: ${reason}`);
       context.skip(reason);
     }
 

@@ -8,10 +8,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { ETCD, lacks, need, optional } from '../../support/needs.ts';
 import { storageIs } from '../../support/openable-storage.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, etcdCommand, etcdSeries, startEtcd } from '../../support/real-etcd.ts';
+import { etcdCommand, etcdSeries, startEtcd } from '../../support/real-etcd.ts';
 import { type Everything, readEverything, writeRichData } from '../../support/rich-data.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
@@ -20,8 +21,7 @@ import { until } from '../../support/until.ts';
 
 vi.setConfig({ testTimeout: 240_000, hookTimeout: 240_000 });
 
-const hasEtcd38 = etcdBinDir() !== undefined && etcdSeries() === '3.8';
-if (!hasEtcd38) console.warn('skipped: tests with a real etcd 3.8: set ETCD_BIN_DIR to a folder with its binaries');
+const ETCD_3_8 = optional(need('etcd 3.8 in ETCD_BIN_DIR', () => etcdSeries() === '3.8'));
 
 const PLAIN = { auth: false, alarm: false };
 const READY = { readyTimeoutMs: 60_000 };
@@ -68,7 +68,7 @@ async function reshape(dataDir: string, snapshot: string): Promise<void> {
 
 for (const isReal of [false, true]) {
   const source = isReal ? 'real' : 'reshaped';
-  describe.skipIf(isReal && !hasEtcd38)(`${source} data of etcd 3.8`, () => {
+  describe.skipIf(isReal && lacks(ETCD, ETCD_3_8))(`${source} data of etcd 3.8`, () => {
     const [dataDir, snapshot] = [join(dir, source), join(dir, `${source}.db`)];
     let before: Everything;
 
@@ -97,7 +97,7 @@ for (const isReal of [false, true]) {
       expect(await quorateOutput('to-etcd', '--data-dir', dataDir)).toContain(
         'etcd 3.8 or newer, and this release of quorate or newer, can start on it.',
       );
-      const next = await (hasEtcd38 ? startEtcd : startQuorate)({ dataDir, ...READY });
+      const next = await (lacks(ETCD, ETCD_3_8) ? startQuorate : startEtcd)({ dataDir, ...READY });
       expect(await readEverything(connect(next), PLAIN)).toEqual(after);
     });
 
@@ -115,7 +115,7 @@ for (const isReal of [false, true]) {
   });
 }
 
-test.skipIf(!hasEtcd38)(
+test.skipIf(lacks(ETCD, ETCD_3_8))(
   'a mixed cluster at version 3.8 supports joins, leadership transfers, conversion in both directions and a downgrade',
   async () => {
     const flags = ['--snapshot-count=20', '--snapshot-catchup-entries=5', '--strict-reconfig-check=false'];

@@ -6,9 +6,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, etcdToolPath, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { etcdToolPath, startEtcd } from '../../support/real-etcd.ts';
 import { readEverything, writeRichData } from '../../support/rich-data.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -18,10 +19,7 @@ import { DATABASE_FILE, FORMAT_1_FILE } from '#adapters/storage/database-files.t
 // Several servers start one after the other in each test.
 vi.setConfig({ testTimeout: 120_000 });
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
-
-describe.skipIf(!available)('quorate migrates an etcd data directory', () => {
+describe.skipIf(lacks(ETCD))('quorate migrates an etcd data directory', () => {
   let dir: string;
 
   withBundleForFile();

@@ -5,14 +5,11 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { contentsOf } from '../../support/directory-contents.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
-
-describe.skipIf(!available)("etcdutl on a stopped member's data directory", () => {
+describe.skipIf(lacks(ETCD))("etcdutl on a stopped member's data directory", () => {
   let dir = '';
   let dataDir = '';
 

@@ -12,19 +12,17 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { type Authority, CertificateFolder, type Issued } from '../../support/certificates.ts';
 import { currentFlags } from '../../support/etcd-flags.ts';
 import { freePort } from '../../support/free-port.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { startEtcd } from '../../support/real-etcd.ts';
 import { readEverything } from '../../support/rich-data.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { text } from '../../support/values.ts';
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
-
 const NODE = 'control-plane-1';
 
-describe.skipIf(!available)('the etcd member of a kubeadm control plane', () => {
+describe.skipIf(lacks(ETCD))('the etcd member of a kubeadm control plane', () => {
   const folder = new CertificateFolder();
   const dataDir = mkdtempSync(join(tmpdir(), 'kubeadm-etcd-'));
   let authority: Authority;

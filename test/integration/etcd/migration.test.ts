@@ -6,15 +6,13 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { ContinuousLoad, type LoadReport } from '../../support/continuous-load.ts';
 import { type GuideMember, MigrationGuide } from '../../support/migration-guide.ts';
+import { ETCD, lacks, need, optional } from '../../support/needs.ts';
 import { lowerStorageForEtcd } from '../../support/openable-storage.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD, etcdIsAtLeast } from '../../support/real-etcd.ts';
+import { etcdIsAtLeast } from '../../support/real-etcd.ts';
 import { until } from '../../support/until.ts';
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
-const isLong = process.env['MIGRATION'] === 'long';
-if (!isLong) console.info('skipped: migration there and back and with snapshots; set MIGRATION=long');
+const isLong = !lacks(optional(need('MIGRATION=long', () => process.env['MIGRATION'] === 'long')));
 
 const etcd = (name: string, host: number): GuideMember => ({ name, host, kind: 'etcd' });
 const quorate = (name: string, host: number): GuideMember => ({ name, host, kind: 'quorate' });
@@ -22,7 +20,7 @@ const [e1, e2, e3] = [etcd('e1', 1), etcd('e2', 2), etcd('e3', 3)];
 const [q1, q2, q3] = [quorate('q1', 11), quorate('q2', 12), quorate('q3', 13)];
 const TIMEOUT_MS = 600_000;
 
-describe.skipIf(!available)('the guide for migrating from etcd to quorate', () => {
+describe.skipIf(lacks(ETCD))('the guide for migrating from etcd to quorate', () => {
   let guide: MigrationGuide;
   let load: ContinuousLoad | undefined;
 

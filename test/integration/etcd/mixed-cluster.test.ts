@@ -3,15 +3,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
-import { etcdBinDir, NO_ETCD, etcdSeries } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
+import { etcdSeries } from '../../support/real-etcd.ts';
 import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { text } from '../../support/values.ts';
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
-
-describe.skipIf(!available)('one etcd member and two quorate members', () => {
+describe.skipIf(lacks(ETCD))('one etcd member and two quorate members', () => {
   let cluster: TestCluster;
 
   withBundleForFile();

@@ -23,21 +23,17 @@ import { listSegments, readWal } from '#adapters/storage/wal/recovery.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { downgradeTo } from '../../support/cluster-version.ts';
 import { contentsOf } from '../../support/directory-contents.ts';
+import { ETCD, lacks, ROOT } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, etcdCommand, etcdIsAtLeast, etcdSeries, NO_ETCD } from '../../support/real-etcd.ts';
-import { releasedQuorate, releaseMissing } from '../../support/released-quorate.ts';
+import { etcdCommand, etcdIsAtLeast, etcdSeries } from '../../support/real-etcd.ts';
+import { releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { loginAsRoot, readEverything, writeRichData } from '../../support/rich-data.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { ServerProcess, type Command } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 
-const hasEtcd = etcdBinDir() !== undefined;
-if (!hasEtcd) console.warn(`skipped: etcd on a converted directory: ${NO_ETCD}`);
-const missing = await releaseMissing('0.2.0');
-if (missing !== undefined) console.warn(`skipped: 0.2.0 on a converted directory: ${missing}`);
-const isRoot = process.geteuid?.() === 0;
-if (!isRoot) console.warn("skipped: conversion of another user's directory: it needs root");
+const hasEtcd = !lacks(ETCD);
 
 const series = hasEtcd && !etcdIsAtLeast('3.7') ? etcdSeries() : '3.7';
 const files = new NodeFileSystem();
@@ -151,11 +147,11 @@ describe('a directory converted by `quorate to-etcd`', () => {
     await expectServed(quorateCommand(), dataDir);
   });
 
-  test.skipIf(missing !== undefined)('is served by quorate 0.2.0', async () => {
+  test.skipIf(lacks(releaseCommit('0.2.0')))('is served by quorate 0.2.0', async () => {
     await expectServed(await releasedQuorate('0.2.0'), await converted());
   });
 
-  test.skipIf(!hasEtcd)('is served by etcd, with the WAL in another directory', async () => {
+  test.skipIf(lacks(ETCD))('is served by etcd, with the WAL in another directory', async () => {
     const dataDir = copyOf(original);
     const walDir = `${dataDir}-wal`;
     renameSync(walOf(dataDir), walDir);
@@ -219,7 +215,7 @@ describe('`quorate to-etcd` with a simulated crash before each rename and remova
     async () => {
       const crashed = await crashedDirectories();
       expect(crashed.length).toBeGreaterThanOrEqual(8);
-      const released = missing === undefined ? await releasedQuorate('0.2.0') : undefined;
+      const released = lacks(releaseCommit('0.2.0')) ? undefined : await releasedQuorate('0.2.0');
       for (const dataDir of crashed) {
         await expectServed(quorateCommand(), copyOf(dataDir));
         if (released !== undefined) await expectAllOrNothing(released, copyOf(dataDir), /quorate\.mdb.*version/);
@@ -267,7 +263,7 @@ describe('`quorate to-etcd` refuses to run and changes nothing', () => {
     await expectRefused(join(dataDir, 'member', 'snap'), 'is not a data directory');
   });
 
-  test.skipIf(!isRoot)("as root in another user's directory", async () => {
+  test.skipIf(lacks(ROOT))("as root in another user's directory", async () => {
     const dataDir = copyOf(original);
     for (const name of snapFiles(dataDir)) chownSync(join(dataDir, 'member/snap', name), 1234, 1234);
     await expectRefused(dataDir, 'belongs to uid 1234');

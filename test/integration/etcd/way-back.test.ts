@@ -8,14 +8,14 @@ import { credentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { type GuideMember, MigrationGuide, readSteps } from '../../support/migration-guide.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, etcdSeries, etcdToolPath, NO_ETCD } from '../../support/real-etcd.ts';
+import { etcdSeries, etcdToolPath } from '../../support/real-etcd.ts';
 import { until } from '../../support/until.ts';
 import { FolderMachine, WAIT_MS, workDirectory } from '../cluster-commands/folder-machine.ts';
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
+const available = !lacks(ETCD);
 const isOf36 = available && etcdSeries() === '3.6';
 if (isOf36) console.info('skipped: back to etcd through a snapshot: 3.6 opens only what a cluster of 3.6 has saved');
 
@@ -23,7 +23,7 @@ const LONG = { timeout: 600_000 };
 
 withBundleForFile();
 
-test.runIf(available)(
+test.skipIf(lacks(ETCD))(
   'etcd replaces a member that `join` set up, with its directory and configuration',
   LONG,
   async () => {

@@ -14,7 +14,8 @@ import {
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { mergeFamilies, type MetricFamily } from '../../support/exposition.ts';
 import { sampleSum, scrape } from '../../support/metrics.ts';
-import { etcdBinDir, etcdIsAtLeast, etcdSeries, NO_ETCD } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
+import { etcdIsAtLeast, etcdSeries } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -22,14 +23,11 @@ import { runWorkload } from './workload.ts';
 
 type Families = ReadonlyMap<string, MetricFamily>;
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.info(`skipped: metrics beside etcd's: ${NO_ETCD}`);
-
 const LIST = fileURLToPath(new URL('../../../scripts/compatibility/etcd-metrics.json', import.meta.url));
 /** Long timeouts prevent unplanned elections on a busy machine. */
 const FLAGS = ['--heartbeat-interval=150', '--election-timeout=3000', '--metrics=extensive'];
 
-describe.skipIf(!available)("metrics compared with etcd's", () => {
+describe.skipIf(lacks(ETCD))("metrics compared with etcd's", () => {
   const families: Record<ServerKind, { one: Families; three: Families }> = {
     etcd: { one: new Map(), three: new Map() },
     quorate: { one: new Map(), three: new Map() },
@@ -116,7 +114,6 @@ describe.skipIf(!available)("metrics compared with etcd's", () => {
     if (process.env['UPDATE_ETCD_METRICS'] !== undefined) writeFileSync(LIST, `${JSON.stringify(found, null, 2)}\n`);
     if (version !== etcdMetrics().version) {
       const reason = `the list is of etcd ${etcdMetrics().version}, and this is ${version}`;
-      console.info(`skipped: ${reason}`);
       context.skip(reason);
     }
     expect(etcdMetrics()).toEqual(found);

@@ -1,15 +1,15 @@
 /** Each operation must change the counters by the same amount on etcd and on quorate. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { http } from '../../support/http.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { scrape } from '../../support/metrics.ts';
 import { samplesOf } from '../../support/exposition.ts';
-import { etcdBinDir, etcdIsAtLeast, NO_ETCD } from '../../support/real-etcd.ts';
+import { etcdIsAtLeast } from '../../support/real-etcd.ts';
 import { Target } from '../../support/target.ts';
 import { openWatch, takeEvents } from '../../support/watch-helpers.ts';
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.info(`skipped: values of metrics: ${NO_ETCD}`);
+const available = !lacks(ETCD);
 
 /** The counters that an operation changes by a fixed amount, unlike durations and bytes on disk. */
 const COUNTED = [
@@ -210,7 +210,7 @@ const OPERATIONS: readonly Operation[] = [
   },
 ];
 
-describe.skipIf(!available)('counters change by the same amount on quorate as on etcd', () => {
+describe.skipIf(lacks(ETCD))('counters change by the same amount on quorate as on etcd', () => {
   const targets: Target[] = [];
 
   beforeAll(async () => {

@@ -13,13 +13,13 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import { etcdctl, type ToolResult } from '../../support/etcdctl.ts';
 import { freePort } from '../../support/free-port.ts';
+import { ETCD, lacks, LINUX } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
-import { etcdBinDir, etcdToolPath, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { etcdToolPath, startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 120_000, maxConcurrency: 3 });
 withBundleForFile();
-if (etcdBinDir() === undefined) console.info(`skipped: the connection table: ${NO_ETCD}`);
 
 /** Shell-like lines: variables, then flags. GET stands for the command, and `<word` for a line on stdin. */
 const WORKING = [
@@ -68,7 +68,7 @@ const FAILING: readonly (readonly [string, RegExp])[] = [
   ['GET --endpoints ftp://{plain}', /invalid endpoint/],
 ];
 
-describe.skipIf(etcdBinDir() === undefined)('connection settings', () => {
+describe.skipIf(lacks(ETCD, LINUX))('connection settings', () => {
   const folder = new CertificateFolder();
   const values: Record<string, string | number> = { dir: folder.dir };
   const members: ServerProcess[] = [];

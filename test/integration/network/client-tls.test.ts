@@ -10,14 +10,11 @@ import { type Authority, CertificateFolder, type Issued } from '../../support/ce
 import { etcdctl, RunningTool, type ToolResult } from '../../support/etcdctl.ts';
 import { freePort } from '../../support/free-port.ts';
 import { http } from '../../support/http.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 import { quorateOutput, runQuorate, type CommandResult } from '../../support/run-subcommand.ts';
 import { secureGet } from '../../support/secure-http.ts';
 import type { ServerOptions, ServerProcess } from '../../support/server-process.ts';
-
-const hasEtcdctl = etcdBinDir() !== undefined;
-if (!hasEtcdctl) console.warn(`skipped: etcdctl with TLS: ${NO_ETCD}`);
 
 const folder = new CertificateFolder();
 let authority: Authority;
@@ -44,7 +41,7 @@ function pair(): { ca: string; cert: string; key: string } {
   return { ca: authority.cert, cert: client.cert, key: client.key };
 }
 
-describe.skipIf(!hasEtcdctl).each(['h2', 'grpc-js'])('etcdctl with TLS, over transport %s', (transport) => {
+describe.skipIf(lacks(ETCD)).each(['h2', 'grpc-js'])('etcdctl with TLS, over transport %s', (transport) => {
   const flags = (own: Issued): string[] => [
     `--cacert=${authority.caFile}`,
     `--cert=${own.certFile}`,
@@ -99,7 +96,7 @@ test('metrics listeners work with and without TLS, and one client port serves bo
   }
 });
 
-test.skipIf(!hasEtcdctl)('HTTP can use its own TLS port, separate from a plaintext gRPC port', async () => {
+test.skipIf(lacks(ETCD))('HTTP can use its own TLS port, separate from a plaintext gRPC port', async () => {
   const [grpcPort, httpPort] = [await freePort(), await freePort()];
   await start([
     `--listen-client-urls=http://127.0.0.1:${grpcPort}`,

@@ -1,5 +1,5 @@
 /** URLs with an IPv6 zone, in a network namespace that has only link-local and loopback addresses. */
-import { execFile, spawn, spawnSync } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,13 +7,13 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
+import { ability, lacks } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 
 const HOSTS = ['fe80::1', 'fe80::2'];
 const NETWORK = ['ip link set lo up', ...HOSTS.map((host) => `ip address add ${host}/64 dev lo nodad`)].join(' && ');
 
-const canUnshare = spawnSync('unshare', ['-n', 'sh', '-c', NETWORK]).status === 0;
-if (!canUnshare) console.info('skipped: link-local addresses: needs root, unshare, ip and IPv6');
+const NAMESPACE = ability('root, unshare, ip and IPv6', 'unshare', '-n', 'sh', '-c', NETWORK);
 
 withBundleForFile();
 
@@ -21,7 +21,7 @@ const quote = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
 const peerUrl = (host: string): string => `https://[${host}%25lo]:2380`;
 const clientUrl = (host: string): string => `http://[${host}%25lo]:2379`;
 
-test.skipIf(!canUnshare)(
+test.skipIf(lacks(NAMESPACE))(
   'two members with link-local IPv6 addresses and mutual TLS form a cluster',
   { timeout: 60_000 },
   async () => {

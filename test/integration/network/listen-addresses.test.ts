@@ -1,8 +1,10 @@
 /** Which addresses a listen URL binds. As in etcd, 0.0.0.0 means every address, and localhost means IPv4 loopback. */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { connect } from 'node:net';
+import { networkInterfaces } from 'node:os';
 import { afterEach, describe, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
+import { lacks, need } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
@@ -18,10 +20,13 @@ function responds(host: string, port: number): Promise<boolean> {
   });
 }
 
-const hasIpv6 = spawnSync('ip', ['-6', 'addr', 'show', 'dev', 'lo']).stdout?.toString().includes('::1') === true;
-if (!hasIpv6) console.info('skipped: addresses of IPv6: this machine has none');
+const IPV6 = need('IPv6 on loopback', () =>
+  Object.values(networkInterfaces())
+    .flat()
+    .some((one) => one?.address === '::1'),
+);
 
-describe.skipIf(!hasIpv6)('a listen URL with 0.0.0.0', () => {
+describe.skipIf(lacks(IPV6))('a listen URL with 0.0.0.0', () => {
   test('accepts both IPv4 and IPv6 connections, for clients, peers and metrics', async () => {
     const [clients, peers, metrics] = [await freePort(), await freePort(), await freePort()];
     running = await startQuorate({

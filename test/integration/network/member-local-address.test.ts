@@ -2,16 +2,18 @@
  * On a machine with several addresses, a member's certificate names only its advertised address, so peers refuse it
  * unless it dials from that address. Runs two members in a private network namespace.
  */
-import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
+import { ability, etcdSince, lacks } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
-import { etcdBinDir, etcdIsAtLeast, etcdToolPath, NO_ETCD } from '../../support/real-etcd.ts';
+import { etcdCommand } from '../../support/real-etcd.ts';
 import type { Command } from '../../support/server-process.ts';
+import { targetKinds } from '../../support/target.ts';
 
 const HOSTS = ['10.99.0.1', '10.99.0.2'];
 /** By default, connections to 10.99.0.1 come from an address that no certificate names. */
@@ -22,8 +24,7 @@ ip route replace local 10.99.0.1 dev lo table local src 10.99.0.9
 ip route replace local 10.99.0.2 dev lo table local src 10.99.0.9
 `;
 
-const canUnshare = canMakeNetworks();
-if (!canUnshare) console.info('skipped: members with several addresses: needs root, unshare and ip');
+const NAMESPACE = ability('root, unshare and ip', 'unshare', '-n', 'ip', 'link', 'set', 'lo', 'up');
 
 const folder = new CertificateFolder();
 let dir: string;
@@ -83,18 +84,14 @@ function outcome({ file, args }: Command, gate: boolean): Promise<string> {
   });
 }
 
-const kinds: [string, () => Command][] = [['quorate', quorateCommand]];
-if (etcdBinDir() === undefined || !etcdIsAtLeast('3.6')) {
-  console.info(
-    `skipped: etcd with several addresses: ${etcdBinDir() === undefined ? NO_ETCD : 'etcd 3.6 has the gate'}`,
-  );
-} else {
-  kinds.push(['etcd', () => ({ kind: 'etcd', file: etcdToolPath('etcd'), args: [] })]);
-}
+// etcd has the gate since 3.6.
+const kinds = targetKinds().filter((kind) => kind === 'quorate' || !lacks(etcdSince('3.6')));
 
-describe.skipIf(!canUnshare).each(kinds)(
+describe.skipIf(lacks(NAMESPACE)).each(kinds)(
   '%s members with peer TLS on a machine with several addresses',
-  (_kind, command) => {
+  (kind) => {
+    const command = kind === 'etcd' ? etcdCommand : quorateCommand;
+
     test('connect from their advertised address with the SetMemberLocalAddr feature gate', async () => {
       expect(await outcome(command(), true)).toBe('served');
     });
@@ -104,12 +101,3 @@ describe.skipIf(!canUnshare).each(kinds)(
     });
   },
 );
-
-function canMakeNetworks(): boolean {
-  try {
-    execFileSync('unshare', ['-n', 'ip', 'link', 'set', 'lo', 'up'], { stdio: 'ignore' });
-    return true;
-  } catch {
-    return false;
-  }
-}

@@ -3,13 +3,13 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { type Authority, CertificateFolder } from '../../support/certificates.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
-import { etcdBinDir, NO_ETCD, etcdSeries } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
+import { etcdSeries } from '../../support/real-etcd.ts';
 import { secureGet } from '../../support/secure-http.ts';
 import { type ClusterMember, TestCluster } from '../../support/test-cluster.ts';
 import { text } from '../../support/values.ts';
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
+const available = !lacks(ETCD);
 
 const folder = new CertificateFolder();
 let authority: Authority;
@@ -47,7 +47,7 @@ async function join(kind: 'etcd' | 'quorate'): Promise<ClusterMember> {
   return cluster.join(kind, peerUrl);
 }
 
-describe.skipIf(!available)('mutual TLS between etcd and quorate members', () => {
+describe.skipIf(lacks(ETCD))('mutual TLS between etcd and quorate members', () => {
   beforeAll(async () => {
     const own = await authority.issue('member', { hosts: ['127.0.0.1'] });
     const crl = await authority.revoke(['5000']);

@@ -3,15 +3,13 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { etcdctl, RunningTool } from '../../support/etcdctl.ts';
 import { freePort } from '../../support/free-port.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
-import { etcdBinDir, etcdToolPath, NO_ETCD } from '../../support/real-etcd.ts';
+import { etcdToolPath } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.info(`skipped: proxies: ${NO_ETCD}`);
-
-describe.skipIf(!available)('with quorate as the backend', () => {
+describe.skipIf(lacks(ETCD))('with quorate as the backend', () => {
   let server: ServerProcess;
   const proxies: ChildProcess[] = [];
 

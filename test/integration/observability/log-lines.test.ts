@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
-import { etcdBinDir, etcdIsAtLeast, NO_ETCD } from '../../support/real-etcd.ts';
+import { ETCD, lacks, LINUX } from '../../support/needs.ts';
+import { etcdIsAtLeast } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { targetKinds } from '../../support/target.ts';
 import { type ClusterMember, TestCluster } from '../../support/test-cluster.ts';
@@ -21,10 +22,7 @@ withBundleForFile();
 
 describe.each(targetKinds())('a member that runs %s', (kind: ServerKind) => {
   // etcdctl is needed to add the second member.
-  const isMissing = etcdBinDir() === undefined;
-  if (isMissing) console.info(`skipped: lines of the log of ${kind}: ${NO_ETCD}`);
-
-  test.skipIf(isMissing)(
+  test.skipIf(lacks(ETCD, LINUX))(
     "logs etcd's messages for startup, slow requests, snapshots and hash checks, and has its own name in /proc/PID/comm",
     { timeout: 120_000 },
     async () => {

@@ -8,13 +8,12 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
 import { http } from '../../support/http.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
-import { etcdBinDir, etcdToolPath, NO_ETCD } from '../../support/real-etcd.ts';
-import { type Command, ServerProcess } from '../../support/server-process.ts';
+import { etcdCommand } from '../../support/real-etcd.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { targetKinds } from '../../support/target.ts';
 import { until } from '../../support/until.ts';
 
-const commands: Command[] = [quorateCommand()];
-if (etcdBinDir() === undefined) console.info(`skipped: probes of etcd: ${NO_ETCD}`);
-else commands.push({ kind: 'etcd', file: etcdToolPath('etcd'), args: [] });
+const commands = targetKinds().map((kind) => (kind === 'etcd' ? etcdCommand() : quorateCommand()));
 
 describe.each(commands)('the only running member of three [$kind]', { timeout: 60_000 }, (command) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'probes-'));

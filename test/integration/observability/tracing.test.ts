@@ -2,16 +2,16 @@
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { etcdSince, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, etcdIsAtLeast, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { targetKinds } from '../../support/target.ts';
 import { type CollectedSpan, TraceCollector } from '../../support/trace-collector.ts';
 import { until } from '../../support/until.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
-const hasEtcd = etcdBinDir() !== undefined;
-if (!hasEtcd) console.warn(`skipped with etcd: ${NO_ETCD}`);
 /** The kind of the spans that represent calls. */
 const SERVER = 2;
 const PARENT = '0af7651916cd43dd8448eb211c80319c';
@@ -108,7 +108,7 @@ const get = (client: RawClient, key: string, metadata: Record<string, string> = 
   client.unary('etcdserverpb.KV', 'Range', { key }, { metadata });
 
 // These tests are slow because spans are exported in batches every five seconds.
-describe.concurrent.each(hasEtcd ? (['etcd', 'quorate'] as const) : (['quorate'] as const))('tracing on %s', (kind) => {
+describe.concurrent.each(targetKinds())('tracing on %s', (kind) => {
   test('exports one span per call, with its parent, its status and the serving instance', async () => {
     const collecting = await collector();
     const { client, server } = await serve(kind, collecting.address, 1_000_000);
@@ -166,8 +166,7 @@ describe.concurrent.each(hasEtcd ? (['etcd', 'quorate'] as const) : (['quorate']
     expect(new Set(collecting.spans.map(({ traceId }) => traceId))).toEqual(new Set([PARENT]));
   });
 
-  const hasInner = kind === 'quorate' || etcdIsAtLeast('3.7');
-  if (!hasInner) console.info('skipped with etcd: spans within calls: etcd 3.7 has them');
+  const hasInner = kind === 'quorate' || !lacks(etcdSince('3.7'));
   test.skipIf(!hasInner)("exports a child span for the operation within each call's span", async () => {
     const collecting = await collector();
     const { client } = await serve(kind, collecting.address, 1_000_000);

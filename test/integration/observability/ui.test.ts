@@ -8,18 +8,17 @@ import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-c
 import { credentials } from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
-import { hasBrowser, launchBrowser, NO_BROWSER } from '../../support/browser.ts';
+import { BROWSER, launchBrowser } from '../../support/browser.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import { freePort } from '../../support/free-port.ts';
 import { http } from '../../support/http.ts';
 import { secretData, storedObject } from '../../support/kubernetes-values.ts';
+import { lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
-
-if (!hasBrowser()) console.warn(`skipped: the dashboard in a browser: ${NO_BROWSER}`);
 
 /** Allows for a few of the page's polls on a machine that is busy with other tests. */
 const SOON = { timeout: 30_000 };
@@ -32,7 +31,7 @@ let opened: { readonly page: Page; readonly complaints: string[] }[] = [];
 
 withBundleForFile();
 beforeAll(async () => {
-  if (hasBrowser()) browser = await launchBrowser();
+  if (!lacks(BROWSER)) browser = await launchBrowser();
 });
 afterAll(async () => browser?.close());
 
@@ -79,7 +78,7 @@ async function expectText(locator: Locator, expected: string | RegExp): Promise<
   await expect.poll(() => locator.textContent(), SOON).toMatch(expected);
 }
 
-describe.runIf(hasBrowser())('the dashboard of a three-member cluster', () => {
+describe.skipIf(lacks(BROWSER))('the dashboard of a three-member cluster', () => {
   let cluster: TestCluster;
   let client: RawClient;
   let url = '';
@@ -323,7 +322,7 @@ describe.runIf(hasBrowser())('the dashboard of a three-member cluster', () => {
   });
 });
 
-describe.runIf(hasBrowser())('the dashboard of two members with TLS, client certificates and users', () => {
+describe.skipIf(lacks(BROWSER))('the dashboard of two members with TLS, client certificates and users', () => {
   const folder = new CertificateFolder();
   let servers: readonly ServerProcess[] = [];
   let url = '';
@@ -423,7 +422,7 @@ describe.runIf(hasBrowser())('the dashboard of two members with TLS, client cert
   });
 });
 
-describe.runIf(hasBrowser())('the dashboard of a store that fills up', () => {
+describe.skipIf(lacks(BROWSER))('the dashboard of a store that fills up', () => {
   const widgets = '/registry/example.com/widgets/';
   const markup = '/<img src=x onerror=alert(1)>/';
   let server: ServerProcess;
@@ -504,7 +503,7 @@ describe.runIf(hasBrowser())('the dashboard of a store that fills up', () => {
   });
 });
 
-describe.runIf(hasBrowser())('the dashboard of a member that writes a backup', () => {
+describe.skipIf(lacks(BROWSER))('the dashboard of a member that writes a backup', () => {
   test('lists the backup with its revision, and shows the free space of the quota', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'ui-backup-'));
     const backup = [`--backup-to=${pathToFileURL(folder).href}`, '--backup-interval=100ms'];
@@ -540,7 +539,7 @@ describe('the dashboard', () => {
     }
   });
 
-  test.runIf(hasBrowser())(
+  test.skipIf(lacks(BROWSER))(
     'without the gRPC gateway, shows members on client and metrics URLs, and its Keys page asks for --enable-grpc-gateway',
     async () => {
       const metrics = `http://127.0.0.1:${await freePort()}`;

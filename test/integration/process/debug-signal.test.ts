@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { freePort } from '../../support/free-port.ts';
+import { lacks, need } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
@@ -20,8 +21,9 @@ const SETTLE_MS = 300;
 /** Makes the signal arrive before the first line of the program, and waits until it has had its effect. */
 const EARLY_SIGNAL = `data:text/javascript,process.kill(process.pid,'SIGUSR1');await new Promise((r)=>setTimeout(r,${SETTLE_MS}))`;
 
-const hasProc = existsSync(`/proc/self/task/${process.pid}/children`);
-if (!hasProc) console.info('skipped: SIGUSR1: /proc does not list child processes here');
+const CHILD_LIST = need('a /proc that lists child processes', () =>
+  existsSync(`/proc/self/task/${process.pid}/children`),
+);
 
 withBundleForFile();
 
@@ -89,7 +91,7 @@ async function expectSignalIgnored(run: Run): Promise<void> {
   expect(processTree(pid)).toEqual(before);
 }
 
-describe.skipIf(!hasProc)('SIGUSR1', { timeout: 60_000 }, () => {
+describe.skipIf(lacks(CHILD_LIST))('SIGUSR1', { timeout: 60_000 }, () => {
   test.each<[string, () => string[]]>([
     ['the shell launcher', () => [bundle().replace(/mjs$/, 'bin')]],
     ["the bundle's first line, as in the image", () => [bundle()]],

@@ -25,11 +25,12 @@ import { runServer, type RunningServer, type StartParts } from '../../../src/emb
 import { startServer } from '../../../src/entry/embedded-server.ts';
 import { databasePath, flipBit } from '../../support/file-damage.ts';
 import { freePort } from '../../support/free-port.ts';
+import { lacks, LINUX } from '../../support/needs.ts';
 
 const SLOW = { timeout: 20_000 };
 const READY = 'ready to serve client requests';
 const FD_DIR = '/proc/self/fd';
-if (!existsSync(FD_DIR)) console.warn(`skipped: the check for open files needs ${FD_DIR}`);
+const listsFiles = !lacks(LINUX);
 
 function temporaryDir(): string {
   const dir = realpathSync(mkdtempSync(join(tmpdir(), 'lifetime-')));
@@ -39,7 +40,7 @@ function temporaryDir(): string {
 
 /** A lock is an open file too. */
 function openFilesIn(dir: string): string[] {
-  const targets = (existsSync(FD_DIR) ? readdirSync(FD_DIR) : []).map((fd) => {
+  const targets = (listsFiles ? readdirSync(FD_DIR) : []).map((fd) => {
     try {
       return readlinkSync(join(FD_DIR, fd));
     } catch {

@@ -10,6 +10,7 @@ import { Etcd3 } from 'etcd3';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startServer } from '../../../src/entry/embedded-server.ts';
 import { documentedExamples } from '../../package/documented-examples.ts';
+import { lacks, need } from '../../support/needs.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const run = promisify(execFile);
@@ -118,10 +119,9 @@ describe('an embedded server', () => {
   });
 });
 
-const isBuilt = existsSync(join(REPO, 'dist/quorate.library.cjs'));
-if (!isBuilt) console.warn('skipped: the package as others import it: it is not built (npm run build)');
+const BUILD = need('`npm run build`', () => existsSync(join(REPO, 'dist/quorate.library.cjs')));
 
-describe.skipIf(!isBuilt)('the built package, imported by another program,', () => {
+describe.skipIf(lacks(BUILD))('the built package, imported by another program,', () => {
   test('leaves no timer, handle, listener or file behind, and lets the process end', async () => {
     const script = `
       const { startServer } = require('quorate');

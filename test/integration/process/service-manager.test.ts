@@ -5,11 +5,13 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { lacks, need, optional } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 
-const { DgramSocketWrap } = createRequire(import.meta.url)('node-unix-socket-linux-x64-gnu');
+const lacksAddOn = lacks(optional(need('Linux on x64', () => process.platform === 'linux' && process.arch === 'x64')));
+const { DgramSocketWrap } = lacksAddOn ? {} : createRequire(import.meta.url)('node-unix-socket-linux-x64-gnu');
 
 let dir = '';
 let manager: InstanceType<typeof DgramSocketWrap>;
@@ -40,7 +42,7 @@ async function start(address: string): Promise<ServerProcess> {
   return server;
 }
 
-test('systemd receives READY=1 at each start', { timeout: 60_000 }, async () => {
+test.skipIf(lacksAddOn)('systemd receives READY=1 at each start', { timeout: 60_000 }, async () => {
   const running = await start(join(dir, 'notify'));
   await expect.poll(() => notifications).toEqual(['READY=1']);
   await running.kill();
@@ -48,12 +50,16 @@ test('systemd receives READY=1 at each start', { timeout: 60_000 }, async () => 
   await expect.poll(() => notifications).toEqual(['READY=1', 'READY=1']);
 });
 
-test('NOTIFY_SOCKET may be a path relative to the working directory', { timeout: 60_000 }, async () => {
-  await start(relative(process.cwd(), join(dir, 'notify')));
-  await expect.poll(() => notifications).toEqual(['READY=1']);
-});
+test.skipIf(lacksAddOn)(
+  'NOTIFY_SOCKET may be a path relative to the working directory',
+  { timeout: 60_000 },
+  async () => {
+    await start(relative(process.cwd(), join(dir, 'notify')));
+    await expect.poll(() => notifications).toEqual(['READY=1']);
+  },
+);
 
-test.each(['/nowhere/notify', '@quorate-nobody'])(
+test.skipIf(lacksAddOn).each(['/nowhere/notify', '@quorate-nobody'])(
   'a server that cannot reach the notify socket %s logs that and keeps running',
   { timeout: 60_000 },
   async (address) => {
@@ -63,7 +69,7 @@ test.each(['/nowhere/notify', '@quorate-nobody'])(
   },
 );
 
-test(
+test.skipIf(lacksAddOn)(
   'a member that was removed while it was down notifies systemd at its next start, and then exits with code 0',
   { timeout: 120_000 },
   async () => {

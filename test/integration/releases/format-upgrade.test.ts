@@ -24,9 +24,10 @@ import {
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { contentsOf } from '../../support/directory-contents.ts';
+import { lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { RELEASES, releasedQuorate, releaseMissing } from '../../support/released-quorate.ts';
+import { RELEASES, releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { Command } from '../../support/server-process.ts';
 import { config } from '../../unit/adapters/config/run.ts';
@@ -123,15 +124,15 @@ function expectOnlyFormat2(dataDir: string): void {
   expect(readFileSync(join(snapOf(dataDir), FORMAT_1_FILE)).equals(formatGuardBytes())).toBe(true);
 }
 
-describe.each(RELEASES)('the storage format upgrade from release %s', async (release) => {
-  const missing = await releaseMissing(release);
+describe.each(RELEASES)('the storage format upgrade from release %s', (release) => {
+  const isMissing = lacks(releaseCommit(release));
   let old: Command;
   /** Key `a` is in the database, and `b` only in the WAL. */
   let original: string;
 
-  beforeEach(({ skip }) => skip(missing !== undefined, missing));
+  beforeEach(({ skip }) => skip(isMissing));
   beforeAll(async () => {
-    if (missing !== undefined) return;
+    if (isMissing) return;
     old = await releasedQuorate(release);
     original = join(root, release);
     await put(original, 'a', 'SIGTERM', old);

@@ -7,9 +7,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { databasePath } from '../../support/file-damage.ts';
+import { lacks } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { PREVIOUS, releasedQuorate, releaseMissing } from '../../support/released-quorate.ts';
+import { PREVIOUS, releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { Command } from '../../support/server-process.ts';
 import { type ClusterMember, TestCluster, Writer } from '../../support/test-cluster.ts';
@@ -20,9 +21,6 @@ vi.setConfig({ testTimeout: 180_000 });
 const SOON = { timeout: 30_000 };
 const THREE = ['quorate', 'quorate', 'quorate'] as const;
 const given = process.env['QUORATE_PREVIOUS'];
-const missing = given === undefined ? await releaseMissing(PREVIOUS) : undefined;
-const olderMissing = await releaseMissing('0.2.0');
-for (const reason of [missing, olderMissing]) if (reason !== undefined) console.warn(`skipped: ${reason}`);
 
 withBundleForFile();
 
@@ -119,7 +117,7 @@ function expectWalRecovery(cluster: TestCluster, first: Command, second: Command
   });
 }
 
-describe.skipIf(missing !== undefined)('three members of the previous release', () => {
+describe.skipIf(given === undefined && lacks(releaseCommit(PREVIOUS)))('three members of the previous release', () => {
   let previous: Command;
   let cluster: TestCluster;
   let backup: BackupDestination;
@@ -183,7 +181,7 @@ describe.skipIf(missing !== undefined)('three members of the previous release', 
     expectWalRecovery(cluster, quorateCommand(), previous));
 });
 
-test.skipIf(olderMissing !== undefined)(
+test.skipIf(lacks(releaseCommit('0.2.0')))(
   'a member of 0.2.0 that is upgraded while it rejoins after a disk loss completes the rejoin, and no write is lost',
   async () => {
     const quorate = await releasedQuorate('0.2.0');

@@ -5,17 +5,13 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import { downgradeTo } from '../../support/cluster-version.ts';
 import { currentFlags } from '../../support/etcd-flags.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
-import { etcdBinDir, etcdCommand, etcdIsAtLeast, etcdSeries, NO_ETCD } from '../../support/real-etcd.ts';
-import { releasedQuorate, releaseMissing } from '../../support/released-quorate.ts';
+import { etcdCommand, etcdIsAtLeast, etcdSeries } from '../../support/real-etcd.ts';
+import { releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { Command } from '../../support/server-process.ts';
 import { type ClusterMember, TestCluster, Writer } from '../../support/test-cluster.ts';
-
-const missing = (await releaseMissing('0.1.0')) ?? (await releaseMissing('0.2.0'));
-if (missing !== undefined) console.warn(`skipped: upgrade of a cluster: ${missing}`);
-const hasEtcd = etcdBinDir() !== undefined;
-if (!hasEtcd) console.warn(`skipped: rollback to etcd: ${NO_ETCD}`);
 
 /** The leader checks every four seconds. */
 const DECIDED = { timeout: 20_000 };
@@ -94,7 +90,7 @@ async function lead(member: ClusterMember): Promise<void> {
   expect(await cluster.leader()).toBe(member);
 }
 
-describe.skipIf(missing !== undefined)('three members of 0.1.0', () => {
+describe.skipIf(lacks(releaseCommit('0.1.0')))('three members of 0.1.0', () => {
   let released: Command;
 
   beforeAll(async () => {
@@ -145,7 +141,7 @@ describe.skipIf(missing !== undefined)('three members of 0.1.0', () => {
   });
 });
 
-describe.skipIf(missing !== undefined)('three members of 0.2.0', () => {
+describe.skipIf(lacks(releaseCommit('0.2.0')))('three members of 0.2.0', () => {
   const folder = new CertificateFolder();
   afterAll(() => folder.remove());
   afterEach(stopCluster);
@@ -178,7 +174,7 @@ describe.skipIf(missing !== undefined)('three members of 0.2.0', () => {
   );
 });
 
-describe.skipIf(!hasEtcd)('three members of the current version', () => {
+describe.skipIf(lacks(ETCD))('three members of the current version', () => {
   afterAll(stopCluster);
 
   test(

@@ -1,16 +1,14 @@
 /** Under `ulimit -v`, V8 and LMDB abort the process when a reservation fails. The server must avoid that. */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { addUser, call, putManyKeys, readManyKeys } from '../../support/late-features.ts';
+import { lacks, program } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
 const MIB = 1024 ** 2;
-
-const hasPrlimit = spawnSync('prlimit', ['--version']).status === 0;
-if (!hasPrlimit) console.info('skipped: address-space limits: needs prlimit');
 
 withBundleForFile();
 
@@ -30,7 +28,7 @@ function limit({ pid }: ServerProcess, freeMib: number): void {
   execFileSync('prlimit', [`--pid=${pid}`, `--as=${usedKb * 1024 + freeMib * MIB}:`]);
 }
 
-describe.skipIf(!hasPrlimit)('with a low address space limit (ulimit -v)', { timeout: 60_000 }, () => {
+describe.skipIf(lacks(program('prlimit')))('with a low address space limit (ulimit -v)', { timeout: 60_000 }, () => {
   test('reader and password threads still start with 480 MiB to spare', async () => {
     const server = await limitedServer(480);
     await readManyKeys(server.clientUrl);

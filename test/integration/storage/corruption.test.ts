@@ -3,12 +3,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, test } from 'vitest';
 import { alterDatabase } from '../../support/altered-database.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
-import { etcdBinDir, NO_ETCD, etcdIsAtLeast } from '../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
+import { etcdIsAtLeast } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
-
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped with etcd: ${NO_ETCD}`);
 
 const RIGHT = 'what was acknowledged';
 const WRONG = 'something else really';
@@ -45,7 +43,7 @@ describe('a database that was altered offline', () => {
 
   const alarms = async ({ client }: ClusterMember): Promise<unknown> => (await client.alarm({})).alarms;
 
-  test.skipIf(!available)(
+  test.skipIf(lacks(ETCD))(
     'fails the initial corruption check on a quorate member and on an etcd member of a mixed cluster',
     async () => {
       const [etcd, first, second] = (await start(
@@ -70,7 +68,7 @@ describe('a database that was altered offline', () => {
     },
   );
 
-  test.skipIf(!available)(
+  test.skipIf(lacks(ETCD))(
     'raises CORRUPT in the periodic check of a leader of the other kind, and writes fail until it is reverted and disarmed',
     async () => {
       const [etcd, ours, third] = (await start(
@@ -110,28 +108,31 @@ describe('a database that was altered offline', () => {
     },
   );
 
-  test.skipIf(!available)('is detected by the compaction hash check, which marks the minority as corrupt', async () => {
-    const [etcd, ours, altered] = (await start(
-      ['etcd', 'quorate', 'quorate'],
-      ['--experimental-compact-hash-check-enabled=true', '--experimental-compact-hash-check-time=500ms'],
-    )) as [ClusterMember, ClusterMember, ClusterMember];
-    const compact = async (): Promise<void> => {
-      const { header } = await ours.client.put({ key: 'next', value: 'x' });
-      for (const { client } of cluster.members) await client.range({ key: 'next' });
-      await ours.client.compact({ revision: header.revision, physical: true });
-    };
-    await moveLeaderTo(ours);
-    await compact();
-    await sleep(1500);
-    expect(await alarms(etcd)).toEqual([]);
-    await alterStopped(altered);
-    await altered.server.restart();
-    await cluster.leader();
-    await moveLeaderTo(ours);
-    await compact();
-    // While only two of three members respond, the wrong one is unknown, so an alarm without a member ID may come
-    // first.
-    const alarm = { memberID: altered.id, alarm: 'CORRUPT' };
-    await expect.poll(() => alarms(etcd), ALARM).toContainEqual(alarm);
-  });
+  test.skipIf(lacks(ETCD))(
+    'is detected by the compaction hash check, which marks the minority as corrupt',
+    async () => {
+      const [etcd, ours, altered] = (await start(
+        ['etcd', 'quorate', 'quorate'],
+        ['--experimental-compact-hash-check-enabled=true', '--experimental-compact-hash-check-time=500ms'],
+      )) as [ClusterMember, ClusterMember, ClusterMember];
+      const compact = async (): Promise<void> => {
+        const { header } = await ours.client.put({ key: 'next', value: 'x' });
+        for (const { client } of cluster.members) await client.range({ key: 'next' });
+        await ours.client.compact({ revision: header.revision, physical: true });
+      };
+      await moveLeaderTo(ours);
+      await compact();
+      await sleep(1500);
+      expect(await alarms(etcd)).toEqual([]);
+      await alterStopped(altered);
+      await altered.server.restart();
+      await cluster.leader();
+      await moveLeaderTo(ours);
+      await compact();
+      // While only two of three members respond, the wrong one is unknown, so an alarm without a member ID may come
+      // first.
+      const alarm = { memberID: altered.id, alarm: 'CORRUPT' };
+      await expect.poll(() => alarms(etcd), ALARM).toContainEqual(alarm);
+    },
+  );
 });

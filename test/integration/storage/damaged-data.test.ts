@@ -31,9 +31,9 @@ import {
   zeroPage,
 } from '../../support/filled-cluster.ts';
 import { sample } from '../../support/metrics.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { NO_ETCD, etcdBinDir } from '../../support/real-etcd.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { Writer, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -114,7 +114,7 @@ describe('a cluster member with damaged files', () => {
   });
 
   test('repairs a damaged value from an etcd leader when its own WAL cannot rebuild the database', async ({ skip }) => {
-    if (etcdBinDir() === undefined) skip(NO_ETCD);
+    skip(lacks(ETCD));
     const cluster = await startFilled(['etcd', 'etcd'], false, ['--snapshot-count=100']);
     const leader = await cluster.leader();
     // etcd keeps 5,000 entries for followers, and a member that has replayed them could repair itself from its WAL.
@@ -274,8 +274,7 @@ describe('a single member with damaged files', () => {
   test('crashes on reading a database block that returns EIO, and repairs itself from its WAL at the next start', async ({
     skip,
   }) => {
-    const unavailable = faultyDisksUnavailable();
-    if (unavailable !== undefined) skip(unavailable);
+    skip(lacks(faultyDisksUnavailable));
     const sectors = new FaultyDisks();
     onTestFinished(() => sectors.remove());
     const member = await startSingle(false, [], { quorate: sectors.command });

@@ -5,6 +5,7 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { FaultyDisks, faultyDisksUnavailable } from '../../support/faulty-disk.ts';
 import { databasePath, flipBit, lmdbPages, type Page } from '../../support/file-damage.ts';
 import { sample } from '../../support/metrics.ts';
+import { lacks } from '../../support/needs.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
@@ -18,8 +19,7 @@ const value = Buffer.alloc(600_000, 'x');
 let disks: FaultyDisks;
 
 beforeEach((context) => {
-  const reason = faultyDisksUnavailable();
-  if (reason !== undefined) context.skip(reason);
+  context.skip(lacks(faultyDisksUnavailable));
   disks ??= new FaultyDisks();
 });
 afterAll(() => disks?.remove());

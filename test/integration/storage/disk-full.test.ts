@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, type TestContext } from 'vitest';
 import { http } from '../../support/http.ts';
+import { lacks, need } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient, RpcError } from '../../support/raw-client.ts';
 
@@ -24,9 +25,7 @@ beforeEach((context: TestContext) => {
   dir = mkdtempSync(join(tmpdir(), 'disk-full-'));
   const { ok, output } = mount('-t', 'tmpfs', '-o', `size=${VOLUME_BYTES}`, 'tmpfs', dir);
   mounted = ok;
-  if (ok) return;
-  console.info(`skipped: a small volume cannot be mounted here: ${output}`);
-  context.skip(`a small volume cannot be mounted here: ${output}`);
+  context.skip(lacks(need(`permission to mount (${output})`, () => ok)));
 });
 
 afterEach(() => {
@@ -174,10 +173,7 @@ it(
     const volume = join(thin, 'volume');
     const reason = mountThin(volume);
     try {
-      if (reason !== undefined) {
-        console.info(`skipped: a thin-provisioned volume cannot be had here: ${reason}`);
-        context.skip(reason);
-      }
+      context.skip(lacks(() => reason));
       // Keep the WAL elsewhere. A failed WAL write must end the process, because data may be lost after a failed sync.
       const flags = [`--wal-dir=${join(thin, 'wal')}`];
       const server = await startQuorate({ dataDir: join(volume, 'data'), flags, readyTimeoutMs: 60_000 });

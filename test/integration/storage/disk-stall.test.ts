@@ -9,6 +9,7 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { FaultyDisks, faultyDisksUnavailable } from '../../support/faulty-disk.ts';
 import { http, type HttpResponse } from '../../support/http.ts';
 import { sample, sampleSum, scrape } from '../../support/metrics.ts';
+import { lacks } from '../../support/needs.ts';
 import { promqlUse } from '../../support/promql.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
@@ -25,10 +26,7 @@ const LEASE_SECONDS = 3;
 const STALLED = { code: 14, message: 'etcdserver: the disk of this member is stalled, use another endpoint' };
 const RULES = new URL('../../../deploy/prometheus/quorate-rules.yaml', import.meta.url);
 
-const unavailable = faultyDisksUnavailable();
-if (unavailable !== undefined) console.info(`skipped: faulty disks: ${unavailable}`);
-
-describe.skipIf(unavailable !== undefined)('disk faults', () => {
+describe.skipIf(lacks(faultyDisksUnavailable))('disk faults', () => {
   withBundleForFile();
 
   it(

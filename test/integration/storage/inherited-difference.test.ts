@@ -7,9 +7,10 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { databasePath, flipBit, lmdbPages } from '../../support/file-damage.ts';
 import { sample } from '../../support/metrics.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { NO_ETCD, etcdBinDir, startEtcd } from '../../support/real-etcd.ts';
-import { PREVIOUS, releasedQuorate, releaseMissing } from '../../support/released-quorate.ts';
+import { startEtcd } from '../../support/real-etcd.ts';
+import { PREVIOUS, releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
@@ -69,8 +70,7 @@ const keptPath = ({ server }: ClusterMember): string => join(server.dataDir, 'me
 test('a member restored with a key that its peers lack is not repaired by majority, and keeps a copy when a Raft snapshot replaces it', async ({
   skip,
 }) => {
-  const missing = etcdBinDir() === undefined ? NO_ETCD : await releaseMissing(PREVIOUS);
-  skip(missing !== undefined, missing);
+  skip(lacks(ETCD, releaseCommit(PREVIOUS)));
   const previous = await releasedQuorate(PREVIOUS);
   const { dir, complete, other } = await startDiffering();
   await until('the details', () =>
@@ -105,7 +105,7 @@ test('a member restored with a key that its peers lack is not repaired by majori
 test("a member that started with an extra key keeps a copy of its damaged database when a peer's replaces it", async ({
   skip,
 }) => {
-  skip(etcdBinDir() === undefined, NO_ETCD);
+  skip(lacks(ETCD));
   const { complete } = await startDiffering();
   await terminate(complete);
   for (const { path, offset, bytes } of lmdbPages(databasePath(complete.server.dataDir)))

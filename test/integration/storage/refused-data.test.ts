@@ -19,9 +19,10 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { alterDatabase } from '../../support/altered-database.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { contentsOf } from '../../support/directory-contents.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
 
@@ -159,10 +160,7 @@ test('`inspect` predicts what the next start does for a member with a separate W
   expect((await runQuorate('inspect', dataDir, `--wal-dir=${dataDir} wal`)).out).toContain(`${dataDir}: reopen`);
 });
 
-const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped: ${NO_ETCD}`);
-
-describe.skipIf(!available)('an etcd data directory', () => {
+describe.skipIf(lacks(ETCD))('an etcd data directory', () => {
   let etcds: string;
 
   beforeAll(async () => {

@@ -20,6 +20,7 @@ import {
   terminate,
 } from '../../support/filled-cluster.ts';
 import { sample } from '../../support/metrics.ts';
+import { lacks } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import type { ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -39,9 +40,8 @@ function replacedFiles({ server }: ClusterMember): string[] {
 }
 
 describe('read errors', () => {
-  async function startOnFaultyDisks(count: number, skip: (reason: string) => void) {
-    const unavailable = faultyDisksUnavailable();
-    if (unavailable !== undefined) skip(unavailable);
+  async function startOnFaultyDisks(count: number, skip: (condition: boolean) => void) {
+    skip(lacks(faultyDisksUnavailable));
     const disks = new FaultyDisks();
     onTestFinished(() => disks.remove());
     const cluster = await startFilled(THREE.slice(0, count), true, [], { quorate: disks.command }, disks.dataDir);

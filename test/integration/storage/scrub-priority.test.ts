@@ -1,10 +1,16 @@
 import { readdirSync } from 'node:fs';
 import { getPriority } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
+import { lacks, LINUX, need } from '../../support/needs.ts';
 import { Target } from '../../support/target.ts';
 
 test('a scrub lowers the priority of its own thread only', async ({ skip }) => {
-  skip(process.platform !== 'linux' || getPriority() === 19, 'needs Linux, and a priority that can be lowered');
+  skip(
+    lacks(
+      LINUX,
+      need('a priority that can be lowered', () => getPriority() < 19),
+    ),
+  );
   const target = await Target.start('quorate', { flags: ['--scrub-rate=1'] });
   onTestFinished(() => target.stop());
   for (let i = 0; i < 10; i++) await target.client.put({ key: `key${i}`, value: Buffer.alloc(1_000_000, i) });

@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { FaultyDisks, faultyDisksUnavailable } from '../../support/faulty-disk.ts';
 import { sample } from '../../support/metrics.ts';
+import { lacks } from '../../support/needs.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -17,10 +18,7 @@ const PERIOD_MS = 100;
 const LOAD_SECONDS = 3;
 const HALF_SYNC_MS = 250;
 
-const unavailable = faultyDisksUnavailable();
-if (unavailable !== undefined) console.info(`skipped: faulty disks: ${unavailable}`);
-
-describe.skipIf(unavailable !== undefined)(
+describe.skipIf(lacks(faultyDisksUnavailable))(
   "with 500 ms syncs on one of three members, its clients' median latency stays low and it reports the slow disk",
   () => {
     withBundleForFile();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { lacks, LINUX } from '../../support/needs.ts';
 import { targetKinds } from '../../support/target.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 import { Side } from './run.ts';
 
 /** A busy machine may need this long. An idle one needs a few seconds. */
@@ -9,9 +9,7 @@ const DEADLINE_MS = 20_000;
 const EVENTS_WANTED = 1_500;
 
 for (const kind of targetKinds()) {
-  const reason = kind === 'etcd' && etcdBinDir() === undefined ? NO_ETCD : undefined;
-  if (reason !== undefined) console.info(`skipped: API servers on ${kind}: ${reason}`);
-  it.skipIf(reason !== undefined)(
+  it.skipIf(lacks(LINUX))(
     `two simulated API servers observe no violation of Kubernetes' storage guarantees, even across a crash [${kind}]`,
     { timeout: 10 * DEADLINE_MS },
     async () => {

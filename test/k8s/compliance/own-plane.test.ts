@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { findBinaries, missingIn } from './control-plane/binaries.ts';
+import { lacks } from '../../support/needs.ts';
 
 const MAIN = join(import.meta.dirname, 'main.ts');
 
@@ -27,9 +28,8 @@ const reason =
   binaries === undefined
     ? 'no kube-apiserver in KUBEBUILDER_ASSETS (see docs/internals/compliance.md)'
     : missingIn(binaries);
-if (reason !== undefined) console.info(`skipped: the compliance checks on a local control plane: ${reason}`);
 
-it.skipIf(reason !== undefined)(
+it.skipIf(lacks(() => reason))(
   'a local Kubernetes control plane on quorate passes all compliance checks',
   { timeout: 900_000 },
   () => {

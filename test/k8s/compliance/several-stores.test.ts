@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { lacks, need } from '../../support/needs.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { findBinaries } from './control-plane/binaries.ts';
 import { ControlPlane } from './control-plane/control-plane.ts';
@@ -33,67 +34,72 @@ const RESOURCES = [
 ];
 
 const binaries = findBinaries();
-if (binaries === undefined) console.info('skipped: several stores: no kube-apiserver in KUBEBUILDER_ASSETS');
 
-describe.skipIf(binaries === undefined)('an API server with --etcd-servers-overrides', { timeout: 300_000 }, () => {
-  let plane: ControlPlane;
-  let stores: RawClient[] = [];
+describe.skipIf(lacks(need('a control plane in KUBEBUILDER_ASSETS', () => binaries !== undefined)))(
+  'an API server with --etcd-servers-overrides',
+  { timeout: 300_000 },
+  () => {
+    let plane: ControlPlane;
+    let stores: RawClient[] = [];
 
-  beforeAll(async () => {
-    plane = await ControlPlane.start({
-      store: 'quorate',
-      members: 1,
-      overrides: OVERRIDES,
-      binaries: { ...binaries!, controllerManager: undefined, scheduler: undefined },
-      eventTtlSeconds: 3600,
-      compactionSeconds: 3,
-    });
-    stores = await Promise.all(plane.stores.map((store) => store.connect()));
-  }, 600_000);
+    beforeAll(async () => {
+      plane = await ControlPlane.start({
+        store: 'quorate',
+        members: 1,
+        overrides: OVERRIDES,
+        binaries: { ...binaries!, controllerManager: undefined, scheduler: undefined },
+        eventTtlSeconds: 3600,
+        compactionSeconds: 3,
+      });
+      stores = await Promise.all(plane.stores.map((store) => store.connect()));
+    }, 600_000);
 
-  afterAll(async () => {
-    for (const store of stores) store.close();
-    await plane?.stop();
-  }, WAIT_MS);
+    afterAll(async () => {
+      for (const store of stores) store.close();
+      await plane?.stop();
+    }, WAIT_MS);
 
-  const keysByStore = (prefix: string): Promise<string[][]> =>
-    Promise.all(
-      stores.map(async (store) => {
-        const { kvs } = await store.range({ key: '/registry/', range_end: '/registry0', keys_only: true });
-        return kvs.map(({ key }) => Buffer.from(key).toString()).filter((key) => key.startsWith(prefix));
-      }),
-    );
-
-  test.for(RESOURCES)('$version $resource are stored, watched and compacted in store $store', async (each) => {
-    const path = pathOf(each.version, each.resource, 'default');
-    const name = `in-${each.version.replace('/', '-')}`;
-    const key = `/registry/${each.resource}/default/${name}`;
-    const watch = await plane.client.watch(path, { fieldSelector: `metadata.name=${name}` });
-    onTestFinished(() => watch.close());
-
-    const created = await plane.client.create(path, { metadata: { name }, ...each.fields });
-    expect(await watch.next(WAIT_MS)).toMatchObject({ type: 'ADDED', object: { metadata: created.metadata } });
-    const changed = await plane.client.patch(`${path}/${name}`, 'merge', { metadata: { labels: { changed: 'yes' } } });
-    expect(await watch.next(WAIT_MS)).toMatchObject({ type: 'MODIFIED', object: { metadata: changed.metadata } });
-    expect(await keysByStore(key)).toEqual([0, 1, 2].map((store) => (store === each.store ? [key] : [])));
-
-    const readFirstVersion = (): Promise<string> =>
-      stores[each.store]!.range({ key, revision: BigInt(created.metadata.resourceVersion!) }).then(
-        () => 'readable',
-        String,
+    const keysByStore = (prefix: string): Promise<string[][]> =>
+      Promise.all(
+        stores.map(async (store) => {
+          const { kvs } = await store.range({ key: '/registry/', range_end: '/registry0', keys_only: true });
+          return kvs.map(({ key }) => Buffer.from(key).toString()).filter((key) => key.startsWith(prefix));
+        }),
       );
-    await expect.poll(readFirstVersion, { timeout: WAIT_MS, interval: 250 }).toContain('has been compacted');
-    await plane.client.delete(`${path}/${name}`);
-    expect(await watch.next(WAIT_MS)).toMatchObject({ type: 'DELETED' });
-  });
 
-  test('Events and Leases are the only resources in their stores, and in no other', async () => {
-    const { resource, version, fields } = RESOURCES[1]!;
-    await plane.client.create(pathOf(version, resource, 'default'), { metadata: { name: 'kept' }, ...fields });
-    const resources = (await keysByStore('')).map((keys) => [...new Set(keys.map((key) => key.split('/')[2]))]);
-    expect(resources.slice(1)).toEqual([['events'], ['leases']]);
-    expect(resources[0]).toContain('minions');
-    expect(resources[0]).not.toContain('events');
-    expect(resources[0]).not.toContain('leases');
-  });
-});
+    test.for(RESOURCES)('$version $resource are stored, watched and compacted in store $store', async (each) => {
+      const path = pathOf(each.version, each.resource, 'default');
+      const name = `in-${each.version.replace('/', '-')}`;
+      const key = `/registry/${each.resource}/default/${name}`;
+      const watch = await plane.client.watch(path, { fieldSelector: `metadata.name=${name}` });
+      onTestFinished(() => watch.close());
+
+      const created = await plane.client.create(path, { metadata: { name }, ...each.fields });
+      expect(await watch.next(WAIT_MS)).toMatchObject({ type: 'ADDED', object: { metadata: created.metadata } });
+      const changed = await plane.client.patch(`${path}/${name}`, 'merge', {
+        metadata: { labels: { changed: 'yes' } },
+      });
+      expect(await watch.next(WAIT_MS)).toMatchObject({ type: 'MODIFIED', object: { metadata: changed.metadata } });
+      expect(await keysByStore(key)).toEqual([0, 1, 2].map((store) => (store === each.store ? [key] : [])));
+
+      const readFirstVersion = (): Promise<string> =>
+        stores[each.store]!.range({ key, revision: BigInt(created.metadata.resourceVersion!) }).then(
+          () => 'readable',
+          String,
+        );
+      await expect.poll(readFirstVersion, { timeout: WAIT_MS, interval: 250 }).toContain('has been compacted');
+      await plane.client.delete(`${path}/${name}`);
+      expect(await watch.next(WAIT_MS)).toMatchObject({ type: 'DELETED' });
+    });
+
+    test('Events and Leases are the only resources in their stores, and in no other', async () => {
+      const { resource, version, fields } = RESOURCES[1]!;
+      await plane.client.create(pathOf(version, resource, 'default'), { metadata: { name: 'kept' }, ...fields });
+      const resources = (await keysByStore('')).map((keys) => [...new Set(keys.map((key) => key.split('/')[2]))]);
+      expect(resources.slice(1)).toEqual([['events'], ['leases']]);
+      expect(resources[0]).toContain('minions');
+      expect(resources[0]).not.toContain('events');
+      expect(resources[0]).not.toContain('leases');
+    });
+  },
+);

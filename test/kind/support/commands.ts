@@ -2,13 +2,12 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { need, type Need } from '../../support/needs.ts';
 
 export const REPO = join(import.meta.dirname, '../../..');
 export const NODE_IMAGE = process.env['QUORATE_NODE_IMAGE'] ?? '';
 
-/** Whether these tests must be skipped. */
-export const NO_KIND = NODE_IMAGE === '';
-if (NO_KIND) console.warn('skipped: tests on real clusters run by `npm run kind:test`');
+export const KIND: Need = need('the engine that `npm run kind:test` starts', () => NODE_IMAGE !== '');
 
 /** For a step or a hook. It only ends tests that hang: on a busy machine, a control plane needs minutes. */
 export const STEP_TIMEOUT_MS = 20 * 60_000;

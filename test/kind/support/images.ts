@@ -4,12 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { etcdImage } from '../../docker/support/etcd-image.ts';
 import { compileFaultyDisk } from '../../support/faulty-disk.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 import { docker, REPO, run } from './commands.ts';
-
-/** Whether the tests that need the kubeadm target or a real etcd must be skipped. */
-export const NO_ETCD_TOOLS = etcdBinDir() === undefined;
-if (NO_ETCD_TOOLS) console.warn(`skipped: ${NO_ETCD}`);
 
 /**
  * Builds a target of the Dockerfile and resolves to `tag`. The engine has no network for `npm ci`, so the files of the build stage

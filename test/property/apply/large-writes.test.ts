@@ -20,8 +20,9 @@ import type { MvccEvent } from '#core/mvcc/event.ts';
 import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
 import { MemoryBackend } from '../../support/memory-backend.ts';
 import { KEYS, pick, randomRangeEnd, runJob } from '../../model/mvcc-rig.ts';
+import { sampleSize } from '../../support/test-length.ts';
 
-const SEEDS = 40;
+const SEEDS = sampleSize(40);
 const COMMANDS = 80;
 const LEASES = [1n, 2n, 3n];
 
@@ -169,5 +170,5 @@ test(`applying writes in slices gives the same responses and state as in one ste
     sliced += slices.sliced;
   }
   expect(sliced).toBeGreaterThan((SEEDS * COMMANDS) / 2);
-  expect(refused).toBeGreaterThan(100);
+  expect(refused).toBeGreaterThan(sampleSize(100));
 });

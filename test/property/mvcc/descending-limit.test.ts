@@ -8,6 +8,7 @@ import { RangeJob } from '#core/mvcc/range-job.ts';
 import { modelQuery } from '../../model/mvcc-model.ts';
 import { StoreRig, pick, runJob, toQuery } from '../../model/mvcc-rig.ts';
 import { toHex } from '../../support/hex.ts';
+import { sampleOf } from '../../support/test-length.ts';
 
 const KEYS = 1500;
 const ROUNDS = 60;
@@ -71,7 +72,7 @@ function write(rig: StoreRig, random: SeededRandom, growing: boolean): void {
   txn.end();
 }
 
-test.each([1, 2, 3])(
+test.each(sampleOf([1, 2, 3]))(
   'a descending range with a limit returns the last keys, also in a txn or in slices between concurrent writes, seed %i',
   (seed) => {
     const random = new SeededRandom(seed);

@@ -6,14 +6,14 @@ import { encodeKeyValue } from '#core/gen/mvccpb.ts';
 import type { HashKv } from '#core/mvcc/hash-kv.ts';
 import { KEYS, StoreRig, pick, randomQuery, randomRangeEnd, runJob, toQuery } from '../../model/mvcc-rig.ts';
 import type { KeyValue, RequestOp } from '../../support/api-messages.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { RawClient, RpcError } from '../../support/raw-client.ts';
-import { NO_ETCD, etcdBinDir, startEtcd } from '../../support/real-etcd.ts';
+import { startEtcd } from '../../support/real-etcd.ts';
 import { toHex } from '../../support/hex.ts';
+import { sampleOf } from '../../support/test-length.ts';
 
 const LEASES = [0n, 0n, 1n, 0x7fff_ffff_ffff_ffffn];
 const STEPS = 400;
-const missing = etcdBinDir() === undefined;
-if (missing) console.info(`skipped: the store against etcd: ${NO_ETCD}`);
 
 /** Applies the same changes to the store and to etcd. `rig.model` is used only to generate queries. */
 class Pair {
@@ -169,8 +169,8 @@ function hexOf({ key, create_revision, mod_revision, version, value, lease }: Ke
   return toHex(encodeKeyValue({ key, value, lease, ...numbers }));
 }
 
-describe.skipIf(missing)('the MVCC store compared with etcd', () => {
-  test.each([1, 2, 3])('returns the same responses and hashes, seed %i', async (seed) => {
+describe.skipIf(lacks(ETCD))('the MVCC store compared with etcd', () => {
+  test.each(sampleOf([1, 2, 3]))('returns the same responses and hashes, seed %i', async (seed) => {
     const server = await startEtcd();
     const client = new RawClient(server.endpoint);
     try {

@@ -11,6 +11,7 @@ import { modelQuery } from '../../model/mvcc-model.ts';
 import { KEYS, LEASES, StoreRig, pick, runJob, toQuery } from '../../model/mvcc-rig.ts';
 import { fromBinaryString } from '#core/base/bytes.ts';
 import { toHex } from '../../support/hex.ts';
+import { sampleOf } from '../../support/test-length.ts';
 
 const ROUNDS = 400;
 
@@ -53,7 +54,7 @@ function shownOrCode(read: () => RangeResult): object | string {
   }
 }
 
-test.each([1, 2, 3, 4])(
+test.each(sampleOf([1, 2, 3, 4]))(
   'a range prepared for a worker thread matches a direct read, despite unflushed changes and later writes, seed %i',
   (seed) => {
     const random = new SeededRandom(seed);

@@ -8,6 +8,7 @@ import { RangeJob } from '#core/mvcc/range-job.ts';
 import { modelQuery } from '../../model/mvcc-model.ts';
 import { StoreRig, pick, runJob, toQuery } from '../../model/mvcc-rig.ts';
 import { toHex } from '../../support/hex.ts';
+import { sampleOf } from '../../support/test-length.ts';
 
 const KEYS = 1000;
 const ROUNDS = 60;
@@ -69,20 +70,23 @@ function write({ store }: StoreRig, random: SeededRandom): void {
   txn.end();
 }
 
-test.each([1, 2, 3])('a range restricted to several intervals equals the union of their ranges, seed %i', (seed) => {
-  const random = new SeededRandom(seed);
-  const rig = StoreRig.inMemory();
-  for (let round = 0; round < ROUNDS; round++) {
-    write(rig, random);
-    const parts = randomParts(random);
-    const query = randomQuery(random, rig.store.currentRev);
-    const wanted = shown(expected(rig, query, parts));
-    const job = new RangeJob(rig.store, query, { parts });
-    const between = (): void => {
-      if (random.below(10) === 0) write(rig, random);
-    };
-    expect(shown(runJob(job, random, between, pick(random, [2, 50, 5000])))).toEqual(wanted);
-    if (random.below(10) === 0) rig.flush();
-  }
-  rig.close();
-});
+test.each(sampleOf([1, 2, 3]))(
+  'a range restricted to several intervals equals the union of their ranges, seed %i',
+  (seed) => {
+    const random = new SeededRandom(seed);
+    const rig = StoreRig.inMemory();
+    for (let round = 0; round < ROUNDS; round++) {
+      write(rig, random);
+      const parts = randomParts(random);
+      const query = randomQuery(random, rig.store.currentRev);
+      const wanted = shown(expected(rig, query, parts));
+      const job = new RangeJob(rig.store, query, { parts });
+      const between = (): void => {
+        if (random.below(10) === 0) write(rig, random);
+      };
+      expect(shown(runJob(job, random, between, pick(random, [2, 50, 5000])))).toEqual(wanted);
+      if (random.below(10) === 0) rig.flush();
+    }
+    rig.close();
+  },
+);

@@ -7,9 +7,10 @@ import { SeededRandom } from '#core/base/random.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { StoreRig } from '../../model/mvcc-rig.ts';
 import { expectSameEverywhere, step } from '../../model/mvcc-steps.ts';
+import { sampleSize } from '../../support/test-length.ts';
 
-const MEMORY_SEEDS = 60;
-const LMDB_SEEDS = 4;
+const MEMORY_SEEDS = sampleSize(60);
+const LMDB_SEEDS = sampleSize(4);
 const STEPS = 120;
 
 function seeds(count: number): number[] {

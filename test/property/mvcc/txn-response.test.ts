@@ -7,6 +7,7 @@ import { encodeTxnResponse, type Compare, type RequestOp, type TxnRequest } from
 import { TxnResponseJob, encodeTxnResult } from '#server/api/txn-response-job.ts';
 import { bothOrError } from '../../model/mvcc-model.ts';
 import { KEYS, LEASES, StoreRig, pick, randomQuery, randomRangeEnd, randomTxn, runJob } from '../../model/mvcc-rig.ts';
+import { sampleSize } from '../../support/test-length.ts';
 
 const HEADER = { clusterId: 1n, memberId: 2n, raftTerm: 3 };
 
@@ -73,7 +74,7 @@ function meanwhile(rig: StoreRig, random: SeededRandom): void {
   }
 }
 
-const SEEDS = 40;
+const SEEDS = sampleSize(40);
 const TXNS_PER_SEED = 60;
 
 describe('a read-only txn in slices', () => {
@@ -131,6 +132,6 @@ describe('a read-only txn in slices', () => {
       rig.flush();
       rig.close();
     }
-    expect(Math.min(...Object.values(seen)), JSON.stringify(seen)).toBeGreaterThan(200);
+    expect(Math.min(...Object.values(seen)), JSON.stringify(seen)).toBeGreaterThan(sampleSize(200));
   });
 });

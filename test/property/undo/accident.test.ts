@@ -7,10 +7,11 @@ import { SeededRandom } from '#core/base/random.ts';
 import { applyPlan } from '#tools/undo/apply.ts';
 import { ALL_KEYS, NOW } from '#tools/undo/history.ts';
 import { MemoryCluster } from '../../support/memory-cluster.ts';
+import { sampleSize } from '../../support/test-length.ts';
 import { deletionsIn, planRow } from '../../support/undo-requests.ts';
 import { text } from '../../support/values.ts';
 
-const SEEDS = 40;
+const SEEDS = sampleSize(40);
 const DEFINITION = 'apiextensions.k8s.io/customresourcedefinitions/widgets.example.com';
 const TYPES = ['configmaps', 'secrets', 'example.com/widgets', 'example.com/gadgets'];
 const PLAIN_PARENTS = ['', '/app/', '/app/routes/', '/app/routes/old/', '/app/routes2/', '/app/users/'];

@@ -12,6 +12,7 @@ import { applyPlan, type Outcome } from '#tools/undo/apply.ts';
 import { keyAt, NOW, withPrefix, type Cluster, type Write } from '#tools/undo/history.ts';
 import { MemoryCluster } from '../../support/memory-cluster.ts';
 import { describeTargets } from '../../support/target.ts';
+import { sampleSize } from '../../support/test-length.ts';
 import { DEFAULT_ROOT, planOn } from '../../support/undo-requests.ts';
 import { text } from '../../support/values.ts';
 
@@ -175,7 +176,7 @@ async function checkSeeds(count: number, clusterFor: () => Cluster): Promise<voi
 }
 
 test('undo matches a model despite concurrent writes and failing txns', () =>
-  checkSeeds(500, () => Object.assign(new MemoryCluster(), { txnOpsMax: TXN_OPS_MAX })));
+  checkSeeds(sampleSize(500), () => Object.assign(new MemoryCluster(), { txnOpsMax: TXN_OPS_MAX })));
 
 describeTargets(
   'undo',

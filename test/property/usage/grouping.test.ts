@@ -1,7 +1,7 @@
-import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { keyOfText } from '#core/base/key-text.ts';
 import { Grouping, rootOfPrefix } from '#core/usage/grouping.ts';
+import * as fc from '../../support/fast-check.ts';
 
 const path = fc
   .array(fc.constantFrom('/', 'a', '/a', '/b', '/x.io', '/services'), { maxLength: 4 })

@@ -14,8 +14,9 @@ import type { Account } from '#core/usage/account.ts';
 import { Ledger, type LedgerLimits } from '#core/usage/ledger.ts';
 import { pick, runJob } from '../../model/mvcc-rig.ts';
 import { MemoryBackend } from '../../support/memory-backend.ts';
+import { sampleSize } from '../../support/test-length.ts';
 
-const SEEDS = 40;
+const SEEDS = sampleSize(40);
 const STEPS = 400;
 /** Small, so that accounts are dropped and counted again all the time. */
 const LIMITS: LedgerLimits = {
@@ -233,5 +234,5 @@ test(`the usage ledger matches a full scan of the store: ${SEEDS} runs of ${STEP
     }
     for (const name of Object.keys(seen) as (keyof typeof seen)[]) seen[name] += rig.seen[name];
   }
-  for (const [name, count] of Object.entries(seen)) expect(count, name).toBeGreaterThan(10);
+  for (const [name, count] of Object.entries(seen)) expect(count, name).toBeGreaterThan(sampleSize(10));
 });

@@ -7,10 +7,11 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Link } from '../../../bench/servers/link.ts';
 import { freePort } from '../../support/free-port.ts';
+import { lacks, LINUX } from '../../support/needs.ts';
 
 const ROUND_TRIP_MS = 10;
 
-describe.runIf(process.platform === 'linux')("the benchmark's link, which needs Linux", () => {
+describe.skipIf(lacks(LINUX))("the benchmark's link", () => {
   const echo = createServer((socket) => socket.on('error', () => {}).pipe(socket));
   let [toEcho, toNothing, dir] = [0, 0, ''];
   let link: Link | undefined;

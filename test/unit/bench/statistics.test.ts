@@ -1,6 +1,6 @@
-import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { geometricMean, median, percentile, sorted, spread, timesBetter } from '../../../bench/statistics.ts';
+import * as fc from '../../support/fast-check.ts';
 
 describe('median', () => {
   test('is the middle of an odd number of values, and the mean of the middle two of an even one', () => {

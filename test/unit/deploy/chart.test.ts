@@ -6,12 +6,11 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
+import { lacks, program } from '../../support/needs.ts';
 import { promqlUse } from '../../support/promql.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const CHART = join(REPO, 'deploy/helm/quorate');
-const hasHelm = spawnSync('helm', ['version']).status === 0;
-if (!hasHelm) console.warn('skipped: the tests of the chart need helm on the PATH');
 
 interface Pod {
   readonly containers: readonly { args: string[]; volumeMounts: { name: string; mountPath: string }[] }[];
@@ -49,7 +48,7 @@ function serverConfig(pod: Pod | undefined) {
   return command.config;
 }
 
-describe.skipIf(!hasHelm)('the chart', { timeout: 60_000 }, () => {
+describe.skipIf(lacks(program('helm')))('the chart', { timeout: 60_000 }, () => {
   test('generates the manifests in deploy/kubernetes', () => {
     const { status, stderr } = spawnSync(process.execPath, [join(REPO, 'scripts/gen-manifests.ts'), '--check']);
     expect({ status, stderr: String(stderr) }).toEqual({ status: 0, stderr: '' });

@@ -7,6 +7,7 @@ import { describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
+import { lacks, program as tool } from '../../support/needs.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const DEPLOY = join(REPO, 'deploy');
@@ -298,10 +299,7 @@ describe('the systemd unit', () => {
     expect(config.peerTls?.requiresCertificate).toBe(true);
   });
 
-  const hasSystemd = spawnSync('systemd-analyze', ['--version']).status === 0;
-  if (!hasSystemd) console.warn('skipped: systemd-analyze is not on this machine');
-
-  test.skipIf(!hasSystemd)('passes systemd-analyze verify', () => {
+  test.skipIf(lacks(tool('systemd-analyze')))('passes systemd-analyze verify', () => {
     const dir = mkdtempSync(join(tmpdir(), 'quorate-unit-'));
     try {
       // systemd-analyze checks that the program exists.

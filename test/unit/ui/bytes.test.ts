@@ -1,4 +1,3 @@
-import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   escaped,
@@ -10,6 +9,7 @@ import {
   toBase64,
   unescaped,
 } from '../../../src/ui/bytes.ts';
+import * as fc from '../../support/fast-check.ts';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);

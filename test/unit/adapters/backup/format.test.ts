@@ -1,9 +1,9 @@
-import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BatchError, BatchReader, BatchWriter, type Batch } from '#adapters/backup/batches.ts';
 import { objectText, parseObjectName, type ObjectName } from '#adapters/backup/names.ts';
 import { seal, SealError, unseal } from '#adapters/backup/sealed.ts';
 import type { Entry } from '#core/gen/raftpb.ts';
+import * as fc from '../../../support/fast-check.ts';
 
 const KEY = { bytes: new Uint8Array(32).fill(7), id: '0123456789abcdef' };
 const OTHER_KEY = { bytes: new Uint8Array(32).fill(8), id: 'fedcba9876543210' };

@@ -7,12 +7,9 @@ import { SeededRandom } from '#core/base/random.ts';
 import { variableOf } from '#adapters/config/environment.ts';
 import { fileKeyOf } from '#adapters/config/config-file.ts';
 import { type NamedOption, optionNames } from '#adapters/config/options.ts';
-import { etcdBinDir, NO_ETCD } from '../../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../../support/needs.ts';
 import { FILE, parse } from './run.ts';
 import { etcdFlags, runEtcd } from './run-etcd.ts';
-
-const HAS_ETCD = etcdBinDir() !== undefined;
-if (!HAS_ETCD) console.warn(`skipped: generated values for etcd's options: ${NO_ETCD}`);
 
 const SEED = 1;
 const ALL = process.env['CONFIG_CASES'] === 'all';
@@ -79,7 +76,7 @@ async function difference(one: Case): Promise<string | undefined> {
   return `${one.what}\n  etcd:    ${theirs.slice(-300)}\n  quorate: ${ours}`;
 }
 
-describe.skipIf(!HAS_ETCD)('quorate accepts and rejects the same option values as etcd', () => {
+describe.skipIf(lacks(ETCD))('quorate accepts and rejects the same option values as etcd', () => {
   const random = new SeededRandom(SEED);
 
   async function options(): Promise<[string, NamedOption][]> {

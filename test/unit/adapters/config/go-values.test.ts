@@ -1,6 +1,6 @@
-import { assert, bigInt, nat, property } from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { parseGoBool, parseGoDurationMs, parseGoInteger } from '#adapters/config/go-values.ts';
+import { assert, bigInt, nat, property } from '../../../support/fast-check.ts';
 
 describe('parseGoBool', () => {
   test.each(['1', 't', 'T', 'true', 'TRUE', 'True'])('%s is true', (text) => expect(parseGoBool(text)).toBe(true));

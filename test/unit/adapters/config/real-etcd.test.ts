@@ -7,12 +7,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseFlags } from '#adapters/config/flags.ts';
 import { findOption } from '#adapters/config/options.ts';
 import { ConfigError } from '#adapters/config/config-error.ts';
-import { etcdBinDir, NO_ETCD } from '../../../support/real-etcd.ts';
+import { ETCD, lacks } from '../../../support/needs.ts';
 import { failure, parse } from './run.ts';
 import { etcdFlags, type EtcdRun, runEtcd } from './run-etcd.ts';
-
-const HAS_ETCD = etcdBinDir() !== undefined;
-if (!HAS_ETCD) console.warn(`skipped: comparison with etcd's flags: ${NO_ETCD}`);
 
 interface Outcome extends EtcdRun {
   /** The error line. */
@@ -56,7 +53,7 @@ const ANY_PORTS = [
   '--advertise-client-urls=http://localhost:2379',
 ];
 
-describe.skipIf(!HAS_ETCD)('both etcd and quorate reject', () => {
+describe.skipIf(lacks(ETCD))('both etcd and quorate reject', () => {
   test.each([
     '--nope',
     '---name=x',
@@ -165,7 +162,7 @@ describe.skipIf(!HAS_ETCD)('both etcd and quorate reject', () => {
 });
 
 /** With --version, etcd only parses its flags, and exits with 0 or with the code of a parse error. */
-describe.skipIf(!HAS_ETCD)('the flag parser', () => {
+describe.skipIf(lacks(ETCD))('the flag parser', () => {
   const INTEGERS = [
     '0',
     '07',
@@ -303,7 +300,7 @@ describe.skipIf(!HAS_ETCD)('the flag parser', () => {
   }
 });
 
-describe.skipIf(!HAS_ETCD)("etcd's --help", () => {
+describe.skipIf(lacks(ETCD))("etcd's --help", () => {
   /** Defaults that differ between etcd releases. The table follows 3.7. */
   const CHANGED = new Set([
     'snapshot-count',

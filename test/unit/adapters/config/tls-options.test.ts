@@ -1,8 +1,8 @@
 import tls from 'node:tls';
-import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CIPHER_SUITE_NAMES, opensslCiphers } from '#adapters/config/cipher-suites.ts';
 import { config, failure, fromFile, warnings } from './run.ts';
+import * as fc from '../../../support/fast-check.ts';
 
 const CLIENT = '--listen-client-urls=https://127.0.0.1:1 --advertise-client-urls=https://127.0.0.1:1';
 const PEER =

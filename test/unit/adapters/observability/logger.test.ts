@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { createLogger } from '#adapters/observability/logger.ts';
 import type { LoggerOptions } from '#adapters/observability/logger.ts';
+import { lacks, LINUX } from '../../../support/needs.ts';
 
 function capture(options: LoggerOptions = {}): { lines: string[]; logger: ReturnType<typeof createLogger> } {
   const lines: string[] = [];
@@ -92,7 +93,7 @@ describe('createLogger', () => {
       expect(numbers(run(`${flood} process.exit(0);`).stderr)).toEqual([...Array(5000).keys()]);
     });
 
-    it('survives a closed pipe and a full device', () => {
+    it.skipIf(lacks(LINUX))('survives a closed pipe and a full device', () => {
       for (const redirect of ['2> >(exec true)', '2>/dev/full', '2>&-']) {
         const { status, stdout } = run(`setTimeout(() => { ${flood} console.log('alive'); }, 30);`, redirect);
         expect([redirect, status, stdout]).toEqual([redirect, 0, 'alive\n']);

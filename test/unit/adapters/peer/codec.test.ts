@@ -1,4 +1,3 @@
-import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { EMPTY } from '#core/base/bytes.ts';
 import { MessageType, encodeEntry, encodeMessage, type Message } from '#core/gen/raftpb.ts';
@@ -15,6 +14,7 @@ import {
 } from '#adapters/peer/codec/stream-codec.ts';
 import { newMessage } from '#core/raft/messages.ts';
 import { append, heartbeat } from './support/node.ts';
+import * as fc from '../../../support/fast-check.ts';
 
 const FROM = 0xan;
 const TO = 0xbn;

@@ -128,7 +128,7 @@ describe('a lost peer', () => {
     await expectHeard(a, moved);
   });
 
-  test('is reconnected after its DNS name resolves to a new address', async () => {
+  test.skipIf(lacks(LINUX))('is reconnected after its DNS name resolves to a new address', async () => {
     let address = '127.0.0.1';
     let lookups = 0;
     const names = new NameLookup((hostname, _, callback) => {

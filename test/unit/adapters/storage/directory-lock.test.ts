@@ -12,6 +12,7 @@ import { DirectoryInUseError, DirectoryLock, LOCK_FILE } from '#adapters/storage
 import { createWal, openWal } from '#adapters/storage/wal/open.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { MemoryFileSystem } from '../../../support/memory-file-system.ts';
+import { lacks, LINUX, program } from '../../../support/needs.ts';
 
 const SRC = new URL('../../../../src/adapters/', import.meta.url).href;
 const HOLDER = `
@@ -81,30 +82,30 @@ test('locking creates only the lock file, which stays empty', () => {
   expect(readdirSync(dir)).toEqual([LOCK_FILE]);
 });
 
-const flock = spawnSync('flock', ['--version']).status === 0 && process.platform === 'linux';
-if (!flock) console.warn('skipped: flock(1) is needed to simulate an etcd process');
-
-test.runIf(flock)('a directory whose database is locked by etcd is refused until that process exits', async () => {
-  const snap = join(dir, 'snap');
-  mkdirSync(snap, { recursive: true });
-  writeFileSync(join(snap, 'db'), '');
-  const holder = spawn('flock', [join(snap, 'db'), 'sh', '-c', 'echo locked; exec sleep 60'], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-    detached: true,
-  });
-  const group = -(holder.pid ?? 0);
-  try {
-    await once(holder.stdout, 'data');
-    expect(() => lockDirectory(dir)).toThrow(/^data directory .* is in use by another process \(etcd, pid \d+\)$/);
-  } finally {
-    const exited = once(holder, 'exit');
-    process.kill(group, 'SIGKILL');
-    await exited;
-  }
-  // Its child, which shares the lock, is killed with it but may take a moment longer to be gone.
-  await expect.poll(() => flockHolder(join(snap, 'db')), { interval: 5 }).toBeUndefined();
-  lockDirectory(dir).release();
-});
+test.skipIf(lacks(LINUX, program('flock')))(
+  'a directory whose database is locked by etcd is refused until that process exits',
+  async () => {
+    const snap = join(dir, 'snap');
+    mkdirSync(snap, { recursive: true });
+    writeFileSync(join(snap, 'db'), '');
+    const holder = spawn('flock', [join(snap, 'db'), 'sh', '-c', 'echo locked; exec sleep 60'], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+      detached: true,
+    });
+    const group = -(holder.pid ?? 0);
+    try {
+      await once(holder.stdout, 'data');
+      expect(() => lockDirectory(dir)).toThrow(/^data directory .* is in use by another process \(etcd, pid \d+\)$/);
+    } finally {
+      const exited = once(holder, 'exit');
+      process.kill(group, 'SIGKILL');
+      await exited;
+    }
+    // Its child, which shares the lock, is killed with it but may take a moment longer to be gone.
+    await expect.poll(() => flockHolder(join(snap, 'db')), { interval: 5 }).toBeUndefined();
+    lockDirectory(dir).release();
+  },
+);
 
 test('locks on different directories are independent', () => {
   const other = join(dir, 'other');

@@ -1,9 +1,9 @@
-import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { intervalHolds, intervalOf } from '#core/auth/key-interval.ts';
 import { RangeTree } from '#core/auth/range-tree.ts';
 import { KeyRanges } from '#core/auth/key-ranges.ts';
 import { compareBytes } from '#core/base/bytes.ts';
+import * as fc from '../../../support/fast-check.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 const OPEN_END = '\0';

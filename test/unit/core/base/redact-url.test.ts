@@ -1,6 +1,6 @@
-import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { redactUrl } from '#core/base/redact-url.ts';
+import * as fc from '../../../support/fast-check.ts';
 
 test.each([
   '',

@@ -1,9 +1,9 @@
 import { gzipSync, zstdCompressSync } from 'node:zlib';
-import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { encodingOf } from '#core/kubernetes/encoding.ts';
 import { lastManager, metadataOf, quickMetadataOf } from '#core/kubernetes/metadata.ts';
 import { field, storedObject } from '../../../support/kubernetes-values.ts';
+import * as fc from '../../../support/fast-check.ts';
 
 const EXPECTED = {
   apiVersion: 'v1',

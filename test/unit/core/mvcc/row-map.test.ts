@@ -4,6 +4,7 @@ import { SeededRandom } from '#core/base/random.ts';
 import { MapLayer } from '#core/mvcc/layer.ts';
 import { DELETED } from '#core/mvcc/row-bytes.ts';
 import { RowMap } from '#core/mvcc/row-map.ts';
+import { sampleOf } from '../../../support/test-length.ts';
 
 function randomKey(random: SeededRandom): string {
   const length = random.below(5);
@@ -41,38 +42,41 @@ const KEY_SHAPES: Record<string, (random: SeededRandom, count: number) => string
 };
 
 describe('RowMap', () => {
-  test.each(Object.entries(KEY_SHAPES))('it and its forks equal sorted lists, for keys with %s', (_, keyOf) => {
-    const random = new SeededRandom(7);
-    const generations: [RowMap, Map<string, string>][] = [];
-    let [map, model] = [new RowMap(), new Map<string, string>()];
-    for (let i = 0; i < 4000; i++) {
-      if (random.below(400) === 0) {
-        generations.push([map, model]);
-        // A commit that fails abandons its fork.
-        map.fork().set(fromBinaryString(keyOf(random, i)), fromBinaryString('abandoned'));
-        [map, model] = [map.fork(), new Map(model)];
+  test.each(sampleOf(Object.entries(KEY_SHAPES)))(
+    'it and its forks equal sorted lists, for keys with %s',
+    (_, keyOf) => {
+      const random = new SeededRandom(7);
+      const generations: [RowMap, Map<string, string>][] = [];
+      let [map, model] = [new RowMap(), new Map<string, string>()];
+      for (let i = 0; i < 4000; i++) {
+        if (random.below(400) === 0) {
+          generations.push([map, model]);
+          // A commit that fails abandons its fork.
+          map.fork().set(fromBinaryString(keyOf(random, i)), fromBinaryString('abandoned'));
+          [map, model] = [map.fork(), new Map(model)];
+        }
+        const key = keyOf(random, i);
+        expect(map.set(fromBinaryString(key), fromBinaryString(String(i)))).toBe(!model.has(key));
+        model.set(key, String(i));
       }
-      const key = keyOf(random, i);
-      expect(map.set(fromBinaryString(key), fromBinaryString(String(i)))).toBe(!model.has(key));
-      model.set(key, String(i));
-    }
-    expect(generations.length).toBeGreaterThan(3);
-    for (const [rows, expected] of [...generations, [map, model] as const]) {
-      const sorted = [...expected].sort(([a], [b]) => (a < b ? -1 : 1));
-      expect(walk(rows).join() === sorted.join()).toBe(true);
-      const cursor = rows.cursor();
-      for (let i = 0; i < 200; i++) {
-        const whole = keyOf(random, random.below(4000));
-        const text = i % 4 === 0 ? whole.slice(0, random.below(whole.length + 1)) : whole;
-        const key = fromBinaryString(text);
-        expect(textOf(rows.get(key))).toBe(expected.get(text));
-        expect(cursor.seek(key) ? textOf(cursor.key) : undefined).toBe(sorted.find(([k]) => k >= text)?.[0]);
-        expect(textOf(rows.last(key)?.key)).toBe(sorted.findLast(([k]) => k < text)?.[0]);
+      expect(generations.length).toBeGreaterThan(3);
+      for (const [rows, expected] of [...generations, [map, model] as const]) {
+        const sorted = [...expected].sort(([a], [b]) => (a < b ? -1 : 1));
+        expect(walk(rows).join() === sorted.join()).toBe(true);
+        const cursor = rows.cursor();
+        for (let i = 0; i < 200; i++) {
+          const whole = keyOf(random, random.below(4000));
+          const text = i % 4 === 0 ? whole.slice(0, random.below(whole.length + 1)) : whole;
+          const key = fromBinaryString(text);
+          expect(textOf(rows.get(key))).toBe(expected.get(text));
+          expect(cursor.seek(key) ? textOf(cursor.key) : undefined).toBe(sorted.find(([k]) => k >= text)?.[0]);
+          expect(textOf(rows.last(key)?.key)).toBe(sorted.findLast(([k]) => k < text)?.[0]);
+        }
       }
-    }
-  });
+    },
+  );
 
-  test.each([1, 2, 3, 4, 5, 6])('equals a sorted list of rows, seed %i', (seed) => {
+  test.each(sampleOf([1, 2, 3, 4, 5, 6]))('equals a sorted list of rows, seed %i', (seed) => {
     const random = new SeededRandom(seed);
     const map = new RowMap();
     const model = new Map<string, string | undefined>();

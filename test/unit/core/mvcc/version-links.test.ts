@@ -8,6 +8,7 @@ import { VersionLinks } from '#core/mvcc/version-links.ts';
 import type { WriteTxn } from '#core/mvcc/write-txn.ts';
 import { runToEnd } from '#core/ports/job.ts';
 import { runJob, StoreRig } from '../../../model/mvcc-rig.ts';
+import { sampleOf } from '../../../support/test-length.ts';
 
 function change(txn: WriteTxn, random: SeededRandom): void {
   for (let left = random.below(4) === 0 ? 1 + random.below(4) : 1; left > 0; left--) {
@@ -31,41 +32,44 @@ function write(store: MvccStore, random: SeededRandom): void {
   staged.publish();
 }
 
-test.each([1, 2, 3, 4])('a compaction deletes the same versions with links as by the index, seed %i', (seed) => {
-  const random = new SeededRandom(seed);
-  const rig = StoreRig.inMemory();
-  const { store } = rig;
-  const lookups = vi.spyOn(VersionLinks.prototype, 'of');
-  onTestFinished(() => lookups.mockRestore());
-  let deleted: string[] = [];
-  store.observer = {
-    put: () => {},
-    delete: () => {},
-    reset: () => {},
-    compacted: (row, valueBytes) => deleted.push(`${toBinaryString(row)} ${valueBytes}`),
-  };
-  for (let round = 0; round < 40; round++) {
-    rig.flush();
-    for (let left = random.below(60); left > 0; left--) write(store, random);
-    const newer = store.currentRev - Math.max(store.compactRev, 0);
-    if (newer > 0) store.compact(store.currentRev - random.below(newer));
-    const [from, to] = [store.finishedCompactRev, store.compactRev];
-    const scan = { from, to, position: encodeRevision(Math.max(from, 0), 0) };
-    const { dead } = scanCompaction(store.buffer, scan, Infinity);
-    const expected = dead.map(({ histKey, valueBytes }) => `${toBinaryString(histKey)} ${valueBytes}`);
-    const job = store.compactionJob(false);
-    if (job === undefined) continue;
-    deleted = [];
-    let isDone = false;
-    for (let steps = random.below(6) === 0 ? 2 : Infinity; steps > 0 && !isDone; steps--) {
-      isDone = job.step(1 + random.below(15));
-      write(store, random);
+test.each(sampleOf([1, 2, 3, 4]))(
+  'a compaction deletes the same versions with links as by the index, seed %i',
+  (seed) => {
+    const random = new SeededRandom(seed);
+    const rig = StoreRig.inMemory();
+    const { store } = rig;
+    const lookups = vi.spyOn(VersionLinks.prototype, 'of');
+    onTestFinished(() => lookups.mockRestore());
+    let deleted: string[] = [];
+    store.observer = {
+      put: () => {},
+      delete: () => {},
+      reset: () => {},
+      compacted: (row, valueBytes) => deleted.push(`${toBinaryString(row)} ${valueBytes}`),
+    };
+    for (let round = 0; round < 40; round++) {
+      rig.flush();
+      for (let left = random.below(60); left > 0; left--) write(store, random);
+      const newer = store.currentRev - Math.max(store.compactRev, 0);
+      if (newer > 0) store.compact(store.currentRev - random.below(newer));
+      const [from, to] = [store.finishedCompactRev, store.compactRev];
+      const scan = { from, to, position: encodeRevision(Math.max(from, 0), 0) };
+      const { dead } = scanCompaction(store.buffer, scan, Infinity);
+      const expected = dead.map(({ histKey, valueBytes }) => `${toBinaryString(histKey)} ${valueBytes}`);
+      const job = store.compactionJob(false);
+      if (job === undefined) continue;
+      deleted = [];
+      let isDone = false;
+      for (let steps = random.below(6) === 0 ? 2 : Infinity; steps > 0 && !isDone; steps--) {
+        isDone = job.step(1 + random.below(15));
+        write(store, random);
+      }
+      job.close();
+      expect(deleted).toEqual(isDone ? expected : expected.slice(0, deleted.length));
     }
-    job.close();
-    expect(deleted).toEqual(isDone ? expected : expected.slice(0, deleted.length));
-  }
-  expect(lookups.mock.results.filter(({ value }) => value !== undefined).length).toBeGreaterThan(200);
-});
+    expect(lookups.mock.results.filter(({ value }) => value !== undefined).length).toBeGreaterThan(200);
+  },
+);
 
 test('a key that a snapshot has deleted stays deleted after a compaction', () => {
   const rig = StoreRig.inMemory();

@@ -1,4 +1,3 @@
-import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { EMPTY } from '#core/base/bytes.ts';
 import { ConfChangeType } from '#core/gen/raftpb.ts';
@@ -12,6 +11,7 @@ import {
 import { confStateOf, configurationFrom, type Configuration } from '#core/raft/configuration.ts';
 import type { ConfChangeV2, ConfState } from '#core/raft/types.ts';
 import { confState } from './support/member.ts';
+import * as fc from '../../../support/fast-check.ts';
 
 /**
  * A reference model: each member has one role in the incoming configuration and one in the outgoing configuration, and

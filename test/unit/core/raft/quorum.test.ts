@@ -1,6 +1,6 @@
-import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { jointIndex, jointVote, majorityIndex, majorityVote, quorumSize } from '#core/raft/quorum.ts';
+import * as fc from '../../../support/fast-check.ts';
 
 const ids = fc.uniqueArray(fc.bigInt(1n, 8n), { maxLength: 7 }).map((list) => new Set(list));
 const indexes = fc.array(fc.nat(6), { minLength: 9, maxLength: 9 });

@@ -1,4 +1,3 @@
-import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Durability } from '#core/raft/durability.ts';
 import { Inflights } from '#core/raft/inflights.ts';
@@ -7,6 +6,7 @@ import { RaftLog } from '#core/raft/raft-log.ts';
 import type { Entry } from '#core/raft/types.ts';
 import { confState } from './support/member.ts';
 import { entry } from './support/small-cluster.ts';
+import * as fc from '../../../support/fast-check.ts';
 
 function logOf(terms: readonly number[], snapshot = { index: 0, term: 0 }): RaftLog {
   return new RaftLog({

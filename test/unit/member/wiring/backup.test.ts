@@ -1,5 +1,5 @@
 /** Startup warnings about the backup destination. */
-import { mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -12,6 +12,7 @@ import type { RootLogger } from '#adapters/observability/logger.ts';
 import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
+import { lacks, LINUX, need } from '../../../support/needs.ts';
 import { settle } from '../../../support/until.ts';
 
 /** A separate file system on nearly every Linux system. */
@@ -78,8 +79,8 @@ test('warns if the backup is on the same disk as the data, whether or not its fo
 });
 
 test('does not warn if the backup is on another disk', async (context) => {
-  const isApart = statSync(MEMORY_DISK, { throwIfNoEntry: false })?.dev !== statSync(dir).dev;
-  if (!isApart) context.skip();
+  const isApart = (): boolean => existsSync(MEMORY_DISK) && statSync(MEMORY_DISK).dev !== statSync(dir).dev;
+  context.skip(lacks(LINUX, need(`${MEMORY_DISK} on another device than TMPDIR`, isApart)));
   const other = mkdtempSync(join(MEMORY_DISK, 'backup-destination-'));
   try {
     expect(await warningsFor(other)).toEqual([]);

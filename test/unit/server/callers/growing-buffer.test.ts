@@ -1,6 +1,6 @@
-import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { GrowingBuffer } from '#server/callers/growing-buffer.ts';
+import * as fc from '../../../support/fast-check.ts';
 
 test('GrowingBuffer holds the pushed bytes, with a capacity of at most twice its peak size', () => {
   const chunk = fc.uint8Array({ maxLength: 3000 });

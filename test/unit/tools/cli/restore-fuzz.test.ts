@@ -12,6 +12,7 @@ import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
 import { PAGE_BYTES } from '#adapters/storage/bbolt/format.ts';
 import { MemoryFileSystem } from '../../../support/memory-file-system.ts';
 import { runQuorate } from '../../../support/run-subcommand.ts';
+import { sampleSize } from '../../../support/test-length.ts';
 
 let dir: string;
 let file: string;
@@ -67,7 +68,7 @@ describe('a snapshot file', () => {
 
   test('with a checksum is rejected after any bit flip or truncation', { timeout: 120_000 }, async () => {
     const intact = withChecksum(DATABASE);
-    for (let seed = 0; seed < 60; seed++) {
+    for (let seed = 0; seed < sampleSize(60); seed++) {
       const random = new SeededRandom(seed);
       const bytes = Uint8Array.from(intact);
       // Every page is hit, and so is the checksum.
@@ -86,7 +87,7 @@ describe('a snapshot file', () => {
     { timeout: 120_000 },
     async () => {
       const refused = new Set<string>();
-      for (let seed = 0; seed < 60; seed++) {
+      for (let seed = 0; seed < sampleSize(60); seed++) {
         const random = new SeededRandom(seed);
         const bytes = Uint8Array.from(DATABASE);
         for (let changes = 0; changes <= random.below(4); changes++) {
@@ -101,7 +102,7 @@ describe('a snapshot file', () => {
           expect(exitCode === 0 ? out : text, `seed ${seed}`).toMatch(exitCode === 0 ? /^[^\n]+$/ : /^Error: [^\n]+$/);
         }
       }
-      expect(refused.size).toBeGreaterThan(5);
+      expect(refused.size).toBeGreaterThan(sampleSize(5));
       for (const text of refused) expect(text).toMatch(/invalid database/);
     },
   );

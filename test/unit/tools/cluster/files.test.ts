@@ -16,6 +16,7 @@ import { chooseMachine } from '#tools/cluster/machine.ts';
 import { checkInbound, checkPorts } from '#tools/cluster/preflight.ts';
 import { environmentText, mergeSettings, parseEnvironment } from '#tools/cluster/settings.ts';
 import { MEMBER_UNIT, memberDropIn } from '#tools/cluster/units.ts';
+import { lacks, LINUX } from '../../../support/needs.ts';
 import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
 
 const example = (name: string): string =>
@@ -97,7 +98,7 @@ test.for(['rsa', 'ed25519'] as const)(
   },
 );
 
-test('a busy port and a voter that never connects are named', async () => {
+test.skipIf(lacks(LINUX))('a busy port and a voter that never connects are named', async () => {
   const machine = chooseMachine([{ name: 'q2', address: '127.0.77.2', port: 9874 }], []);
   const context = { host: folderHost('', [], SILENT), report: SILENT, timeoutMs: 1, connect: () => expect.fail() };
   const key = newKey();
@@ -108,7 +109,7 @@ test('a busy port and a voter that never connects are named', async () => {
   expect(await inbound).toContain('q1 cannot reach https://127.0.77.2:9875');
 });
 
-describe('a machine after init', () => {
+describe.skipIf(lacks(LINUX))('a machine after init', () => {
   async function initialized(): Promise<{ dir: string; run: (...words: string[]) => Promise<CommandResult> }> {
     const dir = mkdtempSync(join(tmpdir(), 'quorate-init-'));
     onTestFinished(() => rmSync(dir, { recursive: true }));

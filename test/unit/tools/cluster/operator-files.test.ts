@@ -14,11 +14,12 @@ import { parseInvitation, saveInvitation } from '#tools/cluster/invitation.ts';
 import { chooseMachine } from '#tools/cluster/machine.ts';
 import { checkInbound } from '#tools/cluster/preflight.ts';
 import { systemdHost } from '#tools/cluster/systemd-host.ts';
+import { lacks, LINUX, program } from '../../../support/needs.ts';
 import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
 
 const SILENT = { say: () => {}, note: () => {}, warn: () => {} };
-const INIT = ['init', '--name', 'q1', '--address', '127.0.78.1', '--port', '9861'];
-const SERVER = { commonName: 'q1', hosts: ['lb.example', '127.0.78.1'], usages: ['server', 'client'] } as const;
+const INIT = ['init', '--name', 'q1', '--address', '127.0.0.1', '--port', '9861'];
+const SERVER = { commonName: 'q1', hosts: ['lb.example', '127.0.0.1'], usages: ['server', 'client'] } as const;
 const ENCODINGS = {
   'UTF-8 with a byte-order mark': (text: string) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`),
   'UTF-16': (text: string) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`, 'utf16le'),
@@ -131,7 +132,7 @@ test("the timer's command renews a certificate that is due, and leaves one of an
   expect([folder.read('pki/server.crt'), folder.read('pki/client.crt')]).toEqual([foreign, client]);
   expect([exitCode, error]).toEqual([2, expect.stringContaining('server.crt is untrusted')]);
   const [renewed] = certificatesIn(folder.read('pki/peer.crt'));
-  expect(renewed!.subjectAltName).toBe('DNS:lb.example, IP Address:127.0.78.1');
+  expect(renewed!.subjectAltName).toBe('DNS:lb.example, IP Address:127.0.0.1');
   expect(renewed!.validToDate.getTime()).toBeGreaterThan(Date.now() + 364 * DAY_MS);
 });
 
@@ -147,28 +148,36 @@ test('an expired CA beside the working one does not turn off the check of a rota
   expect((await folder.run(...rotate, 'sign')).error).toContain('every member must run');
 });
 
-test('a voter reaches a joining machine that trusts only an intermediate CA', async () => {
-  const folder = new Folder();
-  const root = await newCa('root');
-  const [caKey, key] = [newKey(), newKey()];
-  const signed = ['-CA', folder.write('root.crt', root.cert), '-CAkey', folder.write('root.key', root.key)];
-  const args = ['req', '-x509', '-subj', '/CN=intermediate', '-key', folder.write('ca.key', caKey), ...signed];
-  const ca = execFileSync('openssl', args, { encoding: 'utf8' });
-  const credentials = { ca, cert: await new Authority(ca, caKey).issue(SERVER, key), key };
-  const machine = chooseMachine([{ name: 'q2', address: '127.0.78.1', port: 9864 }], []);
-  const context = { host: folderHost('', [], SILENT), report: SILENT, timeoutMs: 10_000, connect: () => expect.fail() };
-  const options = { ...credentials, allowPartialTrustChain: true, headers: { 'x-server-from': '1' } };
-  const dialing = setInterval(
-    () =>
-      request('https://127.0.78.1:9865', options)
-        .on('error', () => {})
-        .end(),
-    200,
-  );
-  onTestFinished(() => clearInterval(dialing));
-  const voter = { id: '1', name: 'q1', peerUrls: [], clientUrls: [], isLearner: false };
-  await expect(checkInbound(context, machine, credentials, [voter])).resolves.toBeUndefined();
-});
+test.skipIf(lacks(LINUX, program('openssl')))(
+  'a voter reaches a joining machine that trusts only an intermediate CA',
+  async () => {
+    const folder = new Folder();
+    const root = await newCa('root');
+    const [caKey, key] = [newKey(), newKey()];
+    const signed = ['-CA', folder.write('root.crt', root.cert), '-CAkey', folder.write('root.key', root.key)];
+    const args = ['req', '-x509', '-subj', '/CN=intermediate', '-key', folder.write('ca.key', caKey), ...signed];
+    const ca = execFileSync('openssl', args, { encoding: 'utf8' });
+    const credentials = { ca, cert: await new Authority(ca, caKey).issue(SERVER, key), key };
+    const machine = chooseMachine([{ name: 'q2', address: '127.0.0.1', port: 9864 }], []);
+    const context = {
+      host: folderHost('', [], SILENT),
+      report: SILENT,
+      timeoutMs: 10_000,
+      connect: () => expect.fail(),
+    };
+    const options = { ...credentials, allowPartialTrustChain: true, headers: { 'x-server-from': '1' } };
+    const dialing = setInterval(
+      () =>
+        request('https://127.0.0.1:9865', options)
+          .on('error', () => {})
+          .end(),
+      200,
+    );
+    onTestFinished(() => clearInterval(dialing));
+    const voter = { id: '1', name: 'q1', peerUrls: [], clientUrls: [], isLearner: false };
+    await expect(checkInbound(context, machine, credentials, [voter])).resolves.toBeUndefined();
+  },
+);
 
 test.for(['/tmp', '/var/tmp', '/tmp/backup'])('the service would lose a backup in %s', (dir) => {
   expect(() => systemdHost(['/opt/quorate/quorate']).checkPaths(dir)).toThrow('the service cannot see');

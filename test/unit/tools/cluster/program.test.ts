@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { programOf, variablesOf } from '#tools/cluster/program.ts';
 import { memberDropIn } from '#tools/cluster/units.ts';
+import { lacks, LINUX } from '../../../support/needs.ts';
 
 /** Two releases, and the link `current` to the first. Not in TMPDIR, which the service cannot see. */
 function installation(): string {
@@ -19,10 +20,7 @@ function installation(): string {
   return dir;
 }
 
-const isLinux = process.platform === 'linux';
-if (!isLinux) console.warn('skipped: the path in the units: needs /dev/shm');
-
-test.runIf(isLinux).for([
+test.skipIf(lacks(LINUX)).for([
   ['a link to the folder', 'current', ['2'], 'current/quorate'],
   ['a link on the PATH', '1', ['2', 'bin'], 'bin/quorate'],
   ['no link', '1', [], '1/quorate'],
@@ -33,7 +31,7 @@ test.runIf(isLinux).for([
   expect(programOf({ argv, execPath: join(dir, '1/lib/node'), execArgv: [], env })).toEqual([join(dir, expected)]);
 });
 
-test.runIf(isLinux)('a package keeps the links to Node and to its folder', () => {
+test.skipIf(lacks(LINUX))('a package keeps the links to Node and to its folder', () => {
   const dir = installation();
   symlinkSync(join(dir, '2/lib/node'), join(dir, 'bin/node'));
   const script = join(dir, 'current/lib/quorate.mjs');

@@ -21,6 +21,7 @@ import { BACKUP, chooseCandidate, maybeNewer, type Candidate } from '#tools/clus
 import { newCa } from '#tools/cluster/settings.ts';
 import { Setup } from '#tools/cluster/setup.ts';
 import type { ClusterApi, ListedMember } from '#tools/cluster/view.ts';
+import { lacks, LINUX } from '../../../support/needs.ts';
 import { runQuorate } from '../../../support/run-subcommand.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
@@ -29,9 +30,6 @@ vi.mock('#tools/cluster/preflight.ts', () => ({
   checkPorts: () => Promise.resolve(),
   checkDiskSpace: () => {},
 }));
-
-const HAS_PROC = existsSync('/proc/self/fd');
-if (!HAS_PROC) console.warn("skipped: links from the service's user: needs /proc");
 
 const SILENT = { say: () => {}, note: () => {}, warn: () => {} };
 const PEER_URL = 'https://localhost:2380';
@@ -278,7 +276,7 @@ describe('a second run', () => {
     expect(calls).toEqual(['pause', 'resume']);
   });
 
-  test.skipIf(!HAS_PROC)("a link from the service's user does not redirect root's writes", async () => {
+  test.skipIf(lacks(LINUX))("a link from the service's user does not redirect root's writes", async () => {
     const { run, survivors, dataDir } = await machineWith([], { serviceUser: () => userInfo() });
     const elsewhere = dirname(newPath());
     const restore = survivors.restore.bind(survivors);

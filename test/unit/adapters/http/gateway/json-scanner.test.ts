@@ -1,6 +1,6 @@
-import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { JsonScanner, JsonSyntaxError } from '#adapters/http/gateway/json-scanner.ts';
+import * as fc from '../../../../support/fast-check.ts';
 
 const BYTES_MAX = 1024 * 1024;
 

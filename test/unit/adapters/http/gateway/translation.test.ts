@@ -1,11 +1,11 @@
 /** Checks requests and responses against protobufjs, an independent codec, and checks invalid requests. */
-import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeRequest, RequestError } from '#adapters/http/gateway/request-decoder.ts';
 import { JsonScanner, JsonSyntaxError } from '#adapters/http/gateway/json-scanner.ts';
 import { ResponsePrinter } from '#adapters/http/gateway/response-printer.ts';
 import { messageSchema } from '#adapters/http/gateway/schema.ts';
 import { decode, encode, messageType, type Plain } from '../../../../support/proto-codec.ts';
+import * as fc from '../../../../support/fast-check.ts';
 
 const printer = new ResponsePrinter({ separator: ',', quote: (text) => JSON.stringify(text) });
 

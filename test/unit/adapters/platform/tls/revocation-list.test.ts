@@ -1,11 +1,11 @@
 import 'reflect-metadata';
-import fc from 'fast-check';
 import * as x509 from '@peculiar/x509';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DerError } from '#adapters/platform/tls/der-reader.ts';
 import { parseRevocationLists, serialKey } from '#adapters/platform/tls/revocation-list.ts';
 import { type Authority, CertificateFolder } from '../../../../support/certificates.ts';
 import { cpuMs } from '../../../../support/cpu-time.ts';
+import * as fc from '../../../../support/fast-check.ts';
 
 const folder = new CertificateFolder();
 let ca: Authority;

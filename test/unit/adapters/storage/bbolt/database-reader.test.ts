@@ -7,6 +7,7 @@ import { DatabaseError, DatabaseReader } from '#adapters/storage/bbolt/database-
 import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
 import { PAGE_BRANCH, PAGE_BYTES, PAGE_LEAF, encodeMetaPage, writePageHeader } from '#adapters/storage/bbolt/format.ts';
 import { MemoryFileSystem } from '../../../../support/memory-file-system.ts';
+import { sampleSize } from '../../../../support/test-length.ts';
 
 type Rows = readonly (readonly [string, Uint8Array])[];
 
@@ -101,7 +102,7 @@ describe('a damaged bbolt file', () => {
 
   test('with random changes to lengths and page numbers either reads or throws DatabaseError', () => {
     let refused = 0;
-    for (let seed = 0; seed < 1500; seed++) {
+    for (let seed = 0; seed < sampleSize(1500); seed++) {
       const random = new SeededRandom(seed);
       const bytes = small.slice();
       const pages = bytes.length / PAGE_BYTES;
@@ -111,7 +112,7 @@ describe('a damaged bbolt file', () => {
       }
       if (!reads(bytes, `seed ${seed}`)) refused++;
     }
-    expect(refused).toBeGreaterThan(300);
+    expect(refused).toBeGreaterThan(sampleSize(300));
   });
 
   test('is rejected if random bytes follow valid meta pages', () => {

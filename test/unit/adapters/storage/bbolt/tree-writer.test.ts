@@ -9,6 +9,7 @@ import { DatabaseReader } from '#adapters/storage/bbolt/database-reader.ts';
 import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
 import { PAGE_BRANCH, PAGE_BYTES } from '#adapters/storage/bbolt/format.ts';
 import { TreeWriter } from '#adapters/storage/bbolt/tree-writer.ts';
+import { ETCD, lacks } from '../../../../support/needs.ts';
 import { etcdToolPath } from '../../../../support/real-etcd.ts';
 
 /** Long keys make branches of two children, so that few rows make a tall tree. */
@@ -77,6 +78,7 @@ test.each([1, 2, 3, 5, 8, 33, 500])('a database of %i rows can be read back, als
     );
     expect(found.every(({ key }, at) => Buffer.from(key).equals(keyOf(at)))).toBe(true);
     file.close();
+    if (lacks(ETCD)) return;
     // Checks every page.
     const status = spawnSync(etcdToolPath('etcdutl'), ['snapshot', 'status', path, '-w', 'json'], { encoding: 'utf8' });
     expect([status.stderr, status.status]).toEqual(['', 0]);

@@ -8,6 +8,7 @@ import { BlockView } from '#adapters/storage/database/block-view.ts';
 import { bytes, commit, scan, withView } from '../../../../conformance/backend/support.ts';
 import { withSmallJournal } from '../../../../support/databases.ts';
 import { MemoryBackend } from '../../../../support/memory-backend.ts';
+import { sampleOf, SWEEP_STRIDE } from '../../../../support/test-length.ts';
 
 const USED: readonly Table[] = ['rev', 'cur', 'meta'];
 const KEYS = Array.from({ length: 24 }, (_, at) => bytes(`key ${at}`));
@@ -89,13 +90,13 @@ async function expectDetected(
   expect(after).toContain('damaged');
 }
 
-test('a flipped bit in any stored byte is detected', { timeout: 120_000 }, async () => {
+test('a flipped bit in any stored byte is detected', { timeout: 300_000 }, async () => {
   const intact = await filled();
   const before = readAll(intact) as string[];
   expect(before).not.toContain('damaged');
   expect(new Set(storedRows(intact).map(({ table }) => table))).toEqual(new Set([...USED, 'journal']));
   for (const { table, key, value } of storedRows(intact)) {
-    for (let at = 0; at < value.length; at += at < 64 ? 1 : 7) {
+    for (let at = 0; at < value.length; at += SWEEP_STRIDE * (at < 64 ? 1 : 7)) {
       await expectDetected(intact, before, (batch) =>
         batch.put(table, key, value.with(at, value[at]! ^ (1 << (at % 8)))),
       );
@@ -107,7 +108,7 @@ test('a missing, zeroed, truncated or misplaced block or journal row is detected
   const intact = await filled();
   const before = readAll(intact) as string[];
   const rows = storedRows(intact);
-  for (const row of rows) {
+  for (const row of sampleOf(rows)) {
     const { table, key, value } = row;
     await expectDetected(intact, before, (batch) => batch.delete(table, key));
     const others = rows.filter((other) => other !== row).map((other) => other.value);

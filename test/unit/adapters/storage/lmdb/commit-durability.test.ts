@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { ability, lacks } from '../../../../support/needs.ts';
 
 const CHILD = join(import.meta.dirname, 'commit-child.ts');
 
@@ -13,13 +14,10 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(dir, { recursive: true }));
 
-/** Whether strace exists and may trace here. */
-function canTrace(): boolean {
-  return spawnSync('strace', ['-o', '/dev/null', 'true']).status === 0;
-}
+const STRACE = ability('strace, and permission to trace', 'strace', '-o', '/dev/null', 'true');
 
 test('a commit is reported only after its pages and then its meta page are synced', (context) => {
-  if (!canTrace()) context.skip('strace is missing or not permitted');
+  context.skip(lacks(STRACE));
   const trace = join(dir, 'trace');
   const calls = 'trace=write,writev,pwrite64,pwritev,fdatasync,openat';
   const run = spawnSync(

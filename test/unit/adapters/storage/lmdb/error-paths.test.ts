@@ -13,6 +13,7 @@ import { LmdbError } from '#adapters/storage/lmdb/native/native.ts';
 import { auditPages } from '#adapters/storage/lmdb/page-audit.ts';
 import { commit, withView } from '../../../../conformance/backend/support.ts';
 import { PAGE_BYTES, flipBit, lmdbPages, overwrite, zeroBlock } from '../../../../support/file-damage.ts';
+import { SWEEP_STRIDE } from '../../../../support/test-length.ts';
 
 const META_BYTES = 168;
 const LAST_PAGE_AT = 144;
@@ -52,9 +53,9 @@ function isRefused(): boolean {
 
 test.each([0, 1])(
   'a flip of any bit in meta page %i is either harmless or detected',
-  { timeout: 120_000 },
+  { timeout: 300_000 },
   async (page) => {
-    for (let bit = 0; bit < 8 * META_BYTES; bit++) {
+    for (let bit = 0; bit < 8 * META_BYTES; bit += SWEEP_STRIDE) {
       const where = `byte ${bit >> 3}, bit ${bit & 7}`;
       rmSync(path);
       writeFileSync(path, intact);

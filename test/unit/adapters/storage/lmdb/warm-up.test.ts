@@ -7,6 +7,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { WarmUp, warmUpEnds } from '#adapters/storage/lmdb/warm-up.ts';
 import { commit, defragment } from '../../../../conformance/backend/support.ts';
+import { lacks, program } from '../../../../support/needs.ts';
 
 let dir: string;
 beforeEach(() => {
@@ -59,7 +60,7 @@ test('a defragmented file is loaded into the page cache automatically', async (c
   }
   await defragment(backend);
   const fincore = ['--bytes', '--noheadings', '--raw', '--output', 'RES', path];
-  if (spawnSync('fincore', fincore).error !== undefined) context.skip('fincore (util-linux) is missing');
+  context.skip(lacks(program('fincore')));
   const cachedBytes = (): number => Number(spawnSync('fincore', fincore, { encoding: 'utf8' }).stdout);
   // Not all of it: under memory pressure the kernel may evict a page at any time.
   const wanted = 0.9 * statSync(path).size;

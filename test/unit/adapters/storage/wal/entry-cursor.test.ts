@@ -8,6 +8,7 @@ import { createWal } from '#adapters/storage/wal/open.ts';
 import { HELD_FILES_MAX } from '#adapters/storage/wal/wal.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 import { MemoryFileSystem } from '../../../../support/memory-file-system.ts';
+import { sampleSize } from '../../../../support/test-length.ts';
 
 const SEGMENT_BYTES = 4096;
 
@@ -55,7 +56,7 @@ function readAll(reader: EntryReader, through: number, bytesMax = 500): Required
 
 describe('entries read back from the WAL', () => {
   test('are the final versions, from any start index, while the log grows and is overwritten', async () => {
-    for (let seed = 1; seed <= 40; seed++) {
+    for (let seed = 1; seed <= sampleSize(40); seed++) {
       const random = new SeededRandom(seed);
       const log = new Log();
       await log.append(1, 1, 1);

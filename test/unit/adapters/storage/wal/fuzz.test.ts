@@ -13,10 +13,11 @@ import { readWal, type WalContents } from '#adapters/storage/wal/recovery.ts';
 import { ManualLoop } from '../../../../support/manual-loop.ts';
 import { MemoryFileSystem } from '../../../../support/memory-file-system.ts';
 import { toHex } from '../../../../support/hex.ts';
+import { sampleSize } from '../../../../support/test-length.ts';
 
 const DIR = '/wal';
 const VOTE = 0xc3a1_97f2_0b5d_84e6n;
-const ROUNDS = 3000;
+const ROUNDS = sampleSize(3000);
 
 interface WalFile {
   readonly path: string;
@@ -135,7 +136,7 @@ test("random damage yields either an error with the file's path or a correct log
     expect(found === intact || (isLast && log.states.has(found)), `round ${round}, file ${at}`).toBe(true);
   }
   expect(refused).toBeGreaterThan(ROUNDS / 4);
-  expect(shortened).toBeGreaterThan(10);
+  expect(shortened).toBeGreaterThan(sampleSize(10));
 });
 
 test("a flip of any bit in a record's type is detected", () => {

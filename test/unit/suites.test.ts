@@ -1,0 +1,46 @@
+import { existsSync, globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { PARTS } from '../../scripts/release-check/parts.ts';
+import { chosenSuites, SUITES } from '../suites.ts';
+
+const cwd = join(import.meta.dirname, '../..');
+const read = (path: string): string => readFileSync(join(cwd, path), 'utf8');
+const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> };
+
+/** The value that an npm script, or a shell script that it calls, gives to TEST_SUITE. */
+function suiteOf(script: string): string | undefined {
+  const command = scripts[script] ?? '';
+  const called = command.split(' ').filter((word) => word.endsWith('.sh') && existsSync(join(cwd, word)));
+  return script === 'test' ? 'short' : /TEST_SUITE=([\w-]+)/.exec([command, ...called.map(read)].join('\n'))?.[1];
+}
+
+/** The test files that no suite of these npm scripts includes. */
+function omittedBy(names: readonly string[]): string[] {
+  const suites = names.flatMap((name) => suiteOf(name) ?? []).flatMap((suite) => chosenSuites(suite, false));
+  const files = suites.flatMap((name) =>
+    globSync(SUITES[name]!.include, { cwd, exclude: SUITES[name]!.exclude ?? [] }),
+  );
+  return globSync('{bench,scripts,src,test}/**/*.{test,spec}.*', { cwd }).filter((file) => !files.includes(file));
+}
+
+// A call with arguments may select only some files, so it does not count.
+const IN_CI = Array.from(read('.ci/run').matchAll(/^ *step .* npm (?:run -s )?([\w:]+)$/gm), ([, name]) => name!);
+const IN_RELEASE_CHECK = PARTS.flatMap(({ script }) => (script.length === 1 ? script : []));
+
+test('every test file runs in CI or in the release check', () => {
+  expect(omittedBy([...IN_CI, ...IN_RELEASE_CHECK])).toEqual([]);
+});
+
+test('CI leaves only control planes, Kind and systemd to the release check', () => {
+  const groups = omittedBy(IN_CI).map((file) => /\.plane\.|^test\/(kind|systemd)\//.exec(file)?.[0] ?? file);
+  expect(new Set(groups)).toEqual(new Set(['.plane.', 'test/kind/', 'test/systemd/']));
+});
+
+test('only sweeps take samples, because the long suite completes no other file', () => {
+  const files = globSync('test/**/*.test.ts', { cwd });
+  const sampling = files.filter((file) =>
+    /^import .*(sampleSize|sampleOf|SWEEP_STRIDE).*test-length/m.test(read(file)),
+  );
+  expect(sampling).toEqual(files.filter((file) => file.endsWith('.sweep.test.ts')));
+});
