@@ -60,14 +60,14 @@ export const PARTS: readonly Part[] = [
   {
     name: 'migration',
     summary: 'The migration from etcd and back, member by member',
-    script: ['test', 'test/integration/etcd/migration.test.ts'],
+    script: ['test', 'test/integration/etcd/migration.long.test.ts'],
     env: { MIGRATION: 'long' },
     missing: etcd,
   },
   {
     name: 's3',
     summary: 'Backups to an S3 server that verifies signatures',
-    script: ['test', 'test/conformance/object-store/s3', 'test/integration/backup/s3.test.ts'],
+    script: ['test', 'test/conformance/object-store/s3', 'test/integration/backup/s3.long.test.ts'],
     missing: ({ VERSITYGW = '' }) =>
       existsSync(VERSITYGW) ? undefined : 'set VERSITYGW to the executable of versitygw',
   },

@@ -1,5 +1,5 @@
 /**
- * Records a small data directory for test/integration/releases/earlier-releases.test.ts:
+ * Records a small data directory for test/integration/releases/earlier-releases.long.test.ts:
  *
  *   node test/releases/record-directory.ts <name>
  *

@@ -1,4 +1,4 @@
-/** The row layout shared by crash-child.ts and crash.test.ts. */
+/** The row layout shared by crash-child.ts and crash.long.test.ts. */
 import type { Backend } from '#core/mvcc/backend.ts';
 
 export const INDEX_KEY: Uint8Array = Buffer.from('index');

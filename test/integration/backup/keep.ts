@@ -1,5 +1,5 @@
 /**
- * Records backups of this release in test/releases/backups, for later releases to restore (earlier-backups.test.ts):
+ * Records backups of this release in test/releases/backups, for later releases to restore (earlier-backups.long.test.ts):
  *
  *   node test/integration/backup/keep.ts 0.2.0
  */

@@ -1,5 +1,5 @@
 /**
- * Records the public interface of a release, which test/integration/releases/released-interface.test.ts then requires
+ * Records the public interface of a release, which test/integration/releases/released-interface.long.test.ts then requires
  * of every later one:
  *
  *   node test/releases/interface/record.ts <version> <built checkout of the release>

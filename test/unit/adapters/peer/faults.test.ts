@@ -8,6 +8,7 @@ import { NameLookup } from '#adapters/peer/name-lookup.ts';
 import { newMessage } from '#core/raft/messages.ts';
 import { freePort } from '../../../support/free-port.ts';
 import { ManualTimers } from '../../../support/manual-clock.ts';
+import { lacks, LINUX } from '../../../support/needs.ts';
 import { settle } from '../../../support/until.ts';
 import {
   append,

@@ -111,7 +111,7 @@ const network: PeerNetwork = {
     versions: () => Promise.resolve({ server: '3.7.4', cluster: '3.7.0', storage: undefined }),
   }),
 };
-/** The backup is empty. test/integration/backup/interrupted-restore.test.ts covers a real restore. */
+/** The backup is empty. test/integration/backup/interrupted-restore.long.test.ts covers a real restore. */
 const restorer = { cleanUp: () => {}, restore: () => Promise.resolve() };
 const checkBackup = (): Promise<void> => Promise.resolve();
 const askRecord = (): Promise<'existing'> => Promise.resolve('existing');

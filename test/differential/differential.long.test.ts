@@ -1,10 +1,11 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { ETCD, lacks } from '../support/needs.ts';
+import { ETCD, lacks, need, optional } from '../support/needs.ts';
 import { withBundle } from '../support/quorate-process.ts';
 import type { Operation } from './operation.ts';
 import { caseText, generate, type Pair, replay, shrinkFailure } from './session.ts';
+import { targetKinds } from '../support/target.ts';
 
 /**
  * The short run. `node test/differential/main.ts --ops 100000` is the long one. SEED and OPS select a different run.
@@ -31,7 +32,7 @@ async function expectNoDifference(pair: Pair, count: number, restarts: boolean):
 }
 
 describe.skipIf(lacks(ETCD))('the same random operations', () => {
-  it(
+  it.skipIf(lacks(optional(need('TARGET=both', () => targetKinds().includes('etcd')))))(
     'give the same results on two etcd servers, so the comparison has no false positives',
     { timeout: 120_000 },
     async () => {

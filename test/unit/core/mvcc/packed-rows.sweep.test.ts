@@ -5,6 +5,7 @@ import { RowMap } from '#core/mvcc/row-map.ts';
 import { PackedRows } from '#core/mvcc/packed-rows.ts';
 import type { RowCursor } from '#core/mvcc/sorted-rows.ts';
 import { DELETED } from '#core/mvcc/row-bytes.ts';
+import { sampleOf } from '../../../support/test-length.ts';
 
 /** Enough rows, and a large enough value, to need several buffers. */
 const ROWS = 20_000;
@@ -20,7 +21,7 @@ function at(cursor: RowCursor): string {
   return show(cursor.live ? cursor : undefined);
 }
 
-test.each([1, 2, 3])('PackedRows reads like a sorted map, seed %i', (seed) => {
+test.each(sampleOf([1, 2, 3]))('PackedRows reads like a sorted map, seed %i', (seed) => {
   const random = new SeededRandom(seed);
   const packed = new PackedRows();
   const map = new RowMap();

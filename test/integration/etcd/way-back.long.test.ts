@@ -1,4 +1,4 @@
-/** Runs "The way back" of docs/migrate-from-etcd.md. migration.test.ts covers the return with new members. */
+/** Runs "The way back" of docs/migrate-from-etcd.md. migration.long.test.ts covers the return with new members. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';

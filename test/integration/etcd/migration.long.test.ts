@@ -124,7 +124,7 @@ describe.skipIf(lacks(ETCD))('the guide for migrating from etcd to quorate', () 
     },
   );
 
-  test('has no step that neither these tests nor way-back.test.ts cover', async () => {
+  test('has no step that neither these tests nor way-back.long.test.ts cover', async () => {
     guide = await MigrationGuide.create();
     expect(guide.stepNames.sort()).toEqual(
       'add backup check helpers lead promote remove snapshot-back start start-etcd to-etcd who'.split(' '),
