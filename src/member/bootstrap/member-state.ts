@@ -39,11 +39,19 @@ export interface RepairFiles {
   readonly runMark: RunMark;
 }
 
+/** The scope calls these as it closes the state. The directory is still locked. */
+export interface CloseHooks {
+  /** The WAL is closed, and the database is open. */
+  readonly afterWal?: () => void;
+  /** Both are closed. Not called if closing has failed. */
+  readonly afterDatabase?: () => void;
+}
+
 export interface MemberState extends OpenedLog, StateMachines, RepairFiles {
   readonly directory: DataDirectory;
   /** As the start has left them. Reading them again could fail, which only the start retries. */
   readonly markers: Markers;
-  readonly unlock: () => void;
+  readonly onClose: (hooks: CloseHooks) => void;
   readonly logLock: LogLock;
   readonly backend: StoredBackend;
   readonly buffer: WriteBuffer;
@@ -118,10 +126,7 @@ export interface DataSources {
 }
 
 export interface StateDeps extends RepairOptions, DataSources {
-  /**
-   * Every wait of the start obeys its signal. Closing it closes the WAL and the database and releases the locks, unless the
-   * caller has already done so. That does not record a clean stop: only `unlock()` does.
-   */
+  /** Every wait of the start obeys its signal. Closing it closes the WAL and the database, and releases the locks. */
   readonly scope: Scope;
   readonly config: ServerConfig;
   readonly platform: Platform;

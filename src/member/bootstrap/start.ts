@@ -42,7 +42,14 @@ import { StartTraces } from './directory/start-traces.ts';
 import { forceLog, noteForced } from './forced-start.ts';
 import { listedInitialCluster, type InitialCluster } from './initial-members.ts';
 import { beginsAtFirstEntry } from './lost-database.ts';
-import { importTools, logMemoryBytes, type MemberState, type RepairFiles, type StateDeps } from './member-state.ts';
+import {
+  importTools,
+  logMemoryBytes,
+  type CloseHooks,
+  type MemberState,
+  type RepairFiles,
+  type StateDeps,
+} from './member-state.ts';
 import { createLog, markSnapshotInWal, reopenLog, type LogDeps, type OpenedLog } from './open-log.ts';
 import { plannedCluster } from './planned-cluster.ts';
 import { keepDatabase } from './repair/damaged-files.ts';
@@ -96,8 +103,7 @@ class Start {
   #initialCluster: InitialCluster | undefined;
   /** Set by `check`, `verify` or `repair`. */
   #repairFiles: RepairFiles | undefined;
-  /** The caller has closed the database itself, and called unlock(). */
-  #isUnlocked = false;
+  #closeHooks: CloseHooks | undefined;
 
   constructor(deps: StateDeps) {
     this.#deps = deps;
@@ -109,6 +115,8 @@ class Start {
     this.#signal = this.#scope.signal;
     this.#lock = new StartLock(this.#directory, { ...deps, signal: this.#signal });
     this.#scope.defer(() => this.#lock.release());
+    // The files are closed by then. Closing them again only repeats a failure, which skips the hook.
+    this.#scope.defer(() => this.#open.scope.close().then(this.#closeHooks?.afterDatabase));
     this.#open = { scope: this.#scope.child() };
   }
 
@@ -346,18 +354,13 @@ class Start {
     this.#traces.beforeOpen();
     installFormatGuard(files, databaseDir);
     await platform.warmIndex?.(path, this.#open.scope.signal);
-    const backend = this.#own(platform.openBackend(path, config.unsafeNoFsync));
-    const buffer = this.#own(new WriteBuffer(backend));
+    const backend = this.#open.scope.own(platform.openBackend(path, config.unsafeNoFsync));
+    const buffer = this.#open.scope.own(new WriteBuffer(backend));
     const database = { backend, buffer, applied: readApplied(buffer), ...readStateMachines(buffer, config) };
     const problem = tooOldFor(database.cluster.version, CLUSTER_VERSION_MAX);
     if (problem !== undefined) throw new Error(problem);
     removeLeftovers(files, databaseDir);
     this.#open.database = database;
-  }
-
-  #own<T extends { close(): void }>(handle: T): T {
-    this.#open.scope.defer(() => this.#isUnlocked || handle.close());
-    return handle;
   }
 
   async #discardSnapshot(snapshot: SnapshotMetadata): Promise<void> {
@@ -374,8 +377,9 @@ class Start {
     const findInitialCluster = (): Promise<InitialCluster> => this.#findInitialCluster();
     const logDeps = { options: this.#walOptions(), directory, config, applied, network, findInitialCluster, signal };
     const { opened, indexMin } = await this.#openLog(step, logDeps, found);
+    this.#open.scope.defer(() => this.#closeHooks?.afterWal?.());
     // The WAL reports its failure to the writer. Closing would only repeat it.
-    this.#open.scope.defer(() => this.#isUnlocked || new Promise((resolve) => opened.log.close(resolve)));
+    this.#open.scope.defer(() => new Promise((resolve) => opened.log.close(resolve)));
     const log = step === 'force' ? await forceLog(logDeps, opened, database.cluster.members()) : opened;
     // The previous process may have ended between the installation of a snapshot and the record of it.
     if (step !== 'await-snapshot' && step !== 'await-state') {
@@ -406,11 +410,7 @@ class Start {
       rejoining: mark && { ...mark, onCertain: () => directory.write('rejoining', { ...mark, isCertain: true }) },
       walProgress: this.#walProgress,
       logLock: this.#lock.member,
-      unlock: () => {
-        this.#isUnlocked = true;
-        repairFiles.runMark.end();
-        this.#lock.release();
-      },
+      onClose: (hooks) => void (this.#closeHooks = hooks),
     };
   }
 

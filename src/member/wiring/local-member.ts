@@ -245,8 +245,14 @@ export class LocalMember {
     const { snapshotDispatch, logFeed, installer } = this.#exchange;
     let verified: Promise<void> | undefined;
 
+    // The start has registered the lock, the database and the WAL, so they close last.
+    const { onClose, runMark } = this.state;
+    onClose({
+      afterWal: () => integrity.beforeClose(),
+      afterDatabase: () => (this.#isStopRequested ? runMark.end() : runMark.undo()),
+    });
+
     // The final flush needs the WAL. It comes after everything that writes to the buffer, or holds the flusher.
-    scope.defer(() => this.#closeState());
     scope.own(logCompactor, flusher);
     scope.defer(() => new Promise<void>((resolve) => flusher.finish(resolve)));
 
@@ -265,17 +271,6 @@ export class LocalMember {
     // These stop first. Leases, which clients can no longer renew, must not expire while the backup finishes.
     scope.defer(() => void (verified = integrity.stop()));
     scope.own(this.#failover, server.disk, background);
-  }
-
-  async #closeState(): Promise<void> {
-    const { log, buffer, backend, runMark, unlock } = this.state;
-    await new Promise<void>((resolve) => log.close(() => resolve()));
-    this.integrity.beforeClose();
-    // The scope closes the rest, without recording a clean stop.
-    if (!this.#isStopRequested) return runMark.undo();
-    buffer.close();
-    backend.close();
-    unlock();
   }
 
   /** Resolves when the entries that were committed before the start are applied. */

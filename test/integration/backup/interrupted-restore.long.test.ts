@@ -7,7 +7,6 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { must } from '#core/base/assert.ts';
 import { takeOuterLock } from '#member/bootstrap/directory/outer-lock.ts';
 import { Scope } from '#server/scope.ts';
-import { openMemberState } from '#member/bootstrap/start.ts';
 import { directoryAccess } from '#member/offline/offline-member.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
@@ -18,7 +17,7 @@ import { NO_PEERS } from '#server/peers/no-peers.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { contentsOf } from '../../support/directory-contents.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
-import { closeState, NO_METRICS } from '../../unit/member/bootstrap/data-directory.ts';
+import { closeState, NO_METRICS, openState } from '../../unit/member/bootstrap/data-directory.ts';
 import { config as configOf } from '../../unit/adapters/config/run.ts';
 import { SoleMember, type Cleanups } from './sole-member.ts';
 
@@ -62,7 +61,7 @@ async function startHere(
   ]);
   const restore = (leave: () => Promise<void>): Promise<void> =>
     restoreAtStart(config, must(config.restoreFrom, 'flag'), access, silentLogger, leave);
-  const state = await openMemberState({
+  const state = await openState({
     scope: new Scope(),
     config,
     platform: {

@@ -8,6 +8,7 @@ import type { Clock } from '#core/ports/clock.ts';
 import { silentLogger, type Logger } from '#core/ports/logger.ts';
 import { NO_PEERS } from '#server/peers/no-peers.ts';
 import type { PeerNetwork } from '#server/peers/peer-transport.ts';
+import type { DirectoryLock } from '#adapters/storage/directory-lock.ts';
 import { Scope } from '#server/scope.ts';
 import { abortable } from '#server/sleep.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
@@ -148,13 +149,29 @@ test('closing the scope closes an open member, and does not record a clean stop'
   expect([start.held.size, start.directory.real.read('running')]).toEqual([0, 1]);
 });
 
-test('closing the scope closes nothing twice that the caller has closed', async () => {
+test('the scope closes the WAL, the database and the lock once each, with the hooks between them', async () => {
+  const start = await ObservedStart.from(stateNamed('stopped'));
+  const { log, backend, logLock, onClose } = await start.open();
+  const [afterWal, afterDatabase] = [vi.fn<() => void>(), vi.fn<() => void>()];
+  onClose({ afterWal, afterDatabase });
+  const release = vi.spyOn(logLock as DirectoryLock, 'release');
+  const steps = [vi.spyOn(log, 'close'), afterWal, vi.spyOn(backend, 'close'), afterDatabase, release];
+  await start.scope.close();
+  for (const step of steps) expect(step).toHaveBeenCalledOnce();
+  const order = steps.flatMap(({ mock }) => mock.invocationCallOrder);
+  expect(order).toEqual(order.toSorted((a, b) => a - b));
+});
+
+test('a stop whose database fails to close is not recorded as clean, and releases the lock', async () => {
   const start = await ObservedStart.from(stateNamed('stopped'));
   const state = await start.open();
-  await closeState(state);
-  const close = vi.spyOn(state.backend, 'close');
-  await start.scope.close();
-  expect(close).not.toHaveBeenCalled();
+  const close = state.backend.close.bind(state.backend);
+  state.backend.close = () => {
+    close();
+    throw REASON;
+  };
+  await expect(closeState(state)).rejects.toBe(REASON);
+  expect([start.held.size, start.directory.real.read('running')]).toEqual([0, 1]);
 });
 
 const JOINING = stateNamed('empty, joining');

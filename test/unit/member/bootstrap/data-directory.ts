@@ -1,4 +1,5 @@
 /** An in-memory data directory, with WAL and database, that successive member processes can open. */
+import { must } from '#core/base/assert.ts';
 import { putUint64BE } from '#core/base/bytes.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { stampApplied } from '#server/state/applied-state.ts';
@@ -89,7 +90,7 @@ export class DataDirectory {
     network: PeerNetwork = NO_PEERS,
     more: Partial<StateDeps> = {},
   ): Promise<MemberState> {
-    return openMemberState({
+    return openState({
       scope: new Scope(),
       config: config([`--data-dir=${DATA_DIR}`, ...flags]),
       platform: this.platform,
@@ -168,12 +169,20 @@ export class DataDirectory {
   }
 }
 
+const SCOPES = new WeakMap<MemberState, Scope>();
+
+/** Opens a state that closeState() can close. */
+export async function openState(deps: StateDeps): Promise<MemberState> {
+  const scope = deps.scope.child();
+  const state = await openMemberState({ ...deps, scope });
+  SCOPES.set(state, scope);
+  return state;
+}
+
 /** Closes the state as a graceful shutdown would. */
-export async function closeState(state: MemberState): Promise<void> {
-  await new Promise<void>((resolve) => state.log.close(() => resolve()));
-  state.buffer.close();
-  state.backend.close();
-  state.unlock();
+export function closeState(state: MemberState): Promise<void> {
+  state.onClose({ afterDatabase: () => state.runMark.end() });
+  return must(SCOPES.get(state), 'scope of the state').close();
 }
 
 /** A leader's snapshot: its metadata and its database, whose cluster version encodes the index. */
