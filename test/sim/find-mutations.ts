@@ -1,90 +1,90 @@
-/** Measures how quickly the simulator finds each planted bug. */
-import { fork } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { BACKUP_MUTATIONS } from './backup-mutations.ts';
-import type { MutantMessage, MutantOrder, MutantReport } from './mutant.ts';
-import { type Mutation, MUTATIONS } from './mutations.ts';
-import { type PlanName, planOf } from './plan-file.ts';
-import { runPlan } from './run.ts';
-import { type SourceMutation, SOURCE_MUTATIONS } from './source-mutations.ts';
-
-/** Maps each planted bug to the plan to try first. */
-const FOUND_BY = join(import.meta.dirname, 'found-by.json');
-
 /**
- * Some planted bugs cause an endless loop in which virtual time does not advance. The limit is per plan, so that the
- * machine's speed does not decide how many plans are tried.
+ * Refreshes found-by.json. Any change to the server shifts the timing of a run, so a plan is judged by the number of
+ * schedules under which it finds its planted bug.
  */
-const PLAN_TIMEOUT_MS = 120_000;
+import { foundBy, planOf, type PlanSource, recordFoundBy, type ShrunkenSeed } from './found-by.ts';
+import { ALL_MUTATIONS, MutantRunner } from './mutant-runner.ts';
+import { withFewer } from './shrink.ts';
 
-export type AnyMutation = Mutation | SourceMutation;
+/** A plan is stable if it finds the bug STABLE_HITS times before it has missed it MISSES_MAX times. */
+const STABLE_HITS = 3;
+const MISSES_MAX = 4;
 
-export const ALL_MUTATIONS: readonly AnyMutation[] = [...MUTATIONS, ...SOURCE_MUTATIONS, ...BACKUP_MUTATIONS];
-
-export function foundBy(): Record<string, PlanName> {
-  return JSON.parse(readFileSync(FOUND_BY, 'utf8')) as Record<string, PlanName>;
-}
-
-/** Runs plans until one fails. */
-export function findMutation(mutation: AnyMutation, plans: readonly PlanName[]): Promise<MutantReport> {
-  return 'edits' in mutation ? findInSource({ name: mutation.name, plans }) : findHere(mutation, plans);
-}
-
-async function findHere(mutation: Mutation, plans: readonly PlanName[]): Promise<MutantReport> {
-  const { stackTraceLimit } = Error;
-  Error.stackTraceLimit = 0;
-  try {
-    for (const plan of plans) {
-      const { violation } = await runPlan(planOf(plan), { mutation });
-      if (violation !== undefined) return { plan, message: violation.message };
-    }
-  } finally {
-    Error.stackTraceLimit = stackTraceLimit;
-  }
-  return { plan: undefined, message: '' };
-}
-
-function findInSource(order: MutantOrder): Promise<MutantReport> {
-  return new Promise((resolve, reject) => {
-    const mutant = fork(join(import.meta.dirname, 'mutant.ts'), { execArgv: [] });
-    let passed = 0;
-    const watchdog = setTimeout(() => mutant.kill('SIGKILL'), PLAN_TIMEOUT_MS);
-    mutant.on('message', (message: MutantMessage) => {
-      if (message === 'passed') {
-        passed++;
-        watchdog.refresh();
-        return;
-      }
-      resolve(message);
-      mutant.disconnect();
-    });
-    mutant.once('exit', (code, signal) => {
-      clearTimeout(watchdog);
-      reject(new Error(`the process with "${order.name}" ended with ${signal ?? code} in plan ${order.plans[passed]}`));
-    });
-    mutant.send(order);
-  });
+interface Rated {
+  readonly source: PlanSource;
+  readonly hits: number;
 }
 
 /**
- * Searches for each planted bug whose name contains `only`, and records the plan that finds it. Returns the number of
- * bugs not found.
+ * Replaces the unstable plans of the bugs whose name contains `only`. It searches up to `runs` seeds for each. Returns
+ * the number of bugs not found.
  */
 export async function findMutations(from: number, runs: number, only: string): Promise<number> {
+  const runner = new MutantRunner();
   let missed = 0;
-  const found = foundBy();
-  const seeds = Array.from({ length: runs }, (_, at) => from + at);
-  for (const mutation of ALL_MUTATIONS.filter(({ name }) => name.includes(only))) {
-    const before = found[mutation.name];
-    const { plan, message } = await findMutation(mutation, before === undefined ? seeds : [before, ...seeds]);
-    if (plan === undefined) missed++;
-    else found[mutation.name] = plan;
-    const text = plan === undefined ? `NOT FOUND in ${runs} runs` : `found by ${plan}: ${brief(message)}`;
-    console.log(`${mutation.name}: ${text}`);
-    writeFileSync(FOUND_BY, `${JSON.stringify(found, null, 2)}\n`);
+  try {
+    for (const { name } of ALL_MUTATIONS.filter((mutation) => mutation.name.includes(only))) {
+      const { source, hits } = await new Search(runner, name).best(foundBy()[name] ?? from, from, runs);
+      const detection = await runner.detect(name, planOf(source));
+      if (detection === undefined) {
+        missed++;
+        console.log(`${name}: NOT FOUND in ${runs} runs`);
+        continue;
+      }
+      await recordFoundBy(name, source);
+      const stability = hits === STABLE_HITS ? 'stable' : `UNSTABLE (${hits} of ${hits + MISSES_MAX} schedules)`;
+      console.log(`${name}: ${stability}, found by ${JSON.stringify(source)}: ${brief(detection.violation)}`);
+    }
+  } finally {
+    runner.close();
   }
   return missed;
+}
+
+class Search {
+  readonly #runner: MutantRunner;
+  readonly #name: string;
+
+  constructor(runner: MutantRunner, name: string) {
+    this.#runner = runner;
+    this.#name = name;
+  }
+
+  async best(stored: PlanSource, from: number, runs: number): Promise<Rated> {
+    let best = await this.#stabilize(stored);
+    for (let seed = from; seed < from + runs && best.hits < STABLE_HITS; seed++) {
+      if (seed === stored || (await this.#runner.run(this.#name, planOf(seed))) === undefined) continue;
+      const candidate = await this.#stabilize(seed);
+      if (candidate.hits > best.hits) best = candidate;
+    }
+    return best;
+  }
+
+  /** Shrinks an unstable seed, because the faults and clients that the bug does not need often hide it. */
+  async #stabilize(source: PlanSource): Promise<Rated> {
+    const rated = await this.#rate(source);
+    if (typeof source !== 'number' || rated.hits === STABLE_HITS || rated.hits === 0) return rated;
+    const shrunken = await this.#rate(await this.#shrink(source));
+    return shrunken.hits > rated.hits ? shrunken : rated;
+  }
+
+  async #shrink(seed: number): Promise<ShrunkenSeed> {
+    const plan = planOf(seed);
+    const finds = async (source: ShrunkenSeed): Promise<boolean> =>
+      (await this.#runner.run(this.#name, planOf(source))) !== undefined;
+    const all: ShrunkenSeed = { seed, faults: [...plan.faults.keys()], clients: [...plan.clients.keys()] };
+    const fewer = await withFewer(all.faults, (faults) => ({ ...all, faults }), all, finds);
+    return withFewer(fewer.clients, (clients) => ({ ...fewer, clients }), fewer, finds);
+  }
+
+  async #rate(source: PlanSource): Promise<Rated> {
+    const plan = planOf(source);
+    let hits = 0;
+    for (let schedule = 0; hits < STABLE_HITS && schedule - hits < MISSES_MAX; schedule++) {
+      if ((await this.#runner.run(this.#name, { ...plan, schedule })) !== undefined) hits++;
+    }
+    return { source, hits };
+  }
 }
 
 function brief(message: string): string {

@@ -6,6 +6,7 @@ import { amidLargeWrites, largeWritesOf } from './large-writes.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import { amidLosses } from './losses.ts';
 import type { Action, ClientPlan, Fault, Knobs, Operation, Plan, TxnStep } from './plan.ts';
+import { amidStaleMessages } from './stale-plans.ts';
 import { withImpatientClients } from './workload/timeouts.ts';
 import { withProposalPaths } from './world/proposal-paths.ts';
 
@@ -23,6 +24,18 @@ const RANGES: readonly (readonly [string, string])[] = [
 ];
 const SLOTS = 4;
 const LOCKS = ['x', 'y'];
+/** Applied in this order. */
+const EXTENSIONS = [
+  withImpatientClients,
+  withProposalPaths,
+  amidUnsyncedApplies,
+  amidLargeWrites,
+  amidLosses,
+  amidHungDisks,
+  amidDamage,
+  amidReadErrors,
+  amidStaleMessages,
+];
 
 export function generate(seed: number): Plan {
   return new Generator(seed).plan();
@@ -73,16 +86,7 @@ class Generator {
     }
     faults.sort((a, b) => a.atMs - b.atMs);
     const plan = { seed: this.#seed, knobs, clients, faults };
-    return (
-      withDiskFaultAlone(plan) ??
-      amidReadErrors(
-        amidDamage(
-          amidHungDisks(
-            amidLosses(amidLargeWrites(amidUnsyncedApplies(withProposalPaths(withImpatientClients(plan))))),
-          ),
-        ),
-      )
-    );
+    return withDiskFaultAlone(plan) ?? EXTENSIONS.reduce<Plan>((extended, extend) => extend(extended), plan);
   }
 
   #knobs(): Knobs {

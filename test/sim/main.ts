@@ -9,6 +9,7 @@ import { readPlan, writePlan } from './plan-file.ts';
 import type { Plan } from './plan.ts';
 import { runPlan } from './run.ts';
 import { shrink } from './shrink.ts';
+import { STALE_SEED_MIN } from './stale-plans.ts';
 import { missingMarks } from './world/marks.ts';
 
 /**
@@ -17,7 +18,7 @@ import { missingMarks } from './world/marks.ts';
  *   npm run sim -- --runs 10000 [--from 1] [--jobs 4]   many seeds, in parallel processes
  *   npm run sim -- --seed 7 [--trace]                   one seed; with its trace
  *   npm run sim -- --plan file.json [--trace]           a saved plan
- *   npm run sim -- --mutations [--runs 5000] [--only word]   how quickly each planted bug is found
+ *   npm run sim -- --mutations [--runs 300] [--only word]   replaces the stale plans of planted bugs
  *
  * A seed that fails is shrunk and saved as a plan; copy it to test/sim/regressions once its cause is removed.
  * With --no-shrink, it is only listed.
@@ -46,7 +47,7 @@ const SHRUNK_MAX = 5;
 const from = Number(values.from);
 if (values.plan !== undefined) await one(readPlan(values.plan).plan, `plan ${values.plan}`);
 else if (values.seed !== undefined) await one(generate(Number(values.seed)), `seed ${values.seed}`);
-else if (values.mutations) process.exitCode = await findMutations(from, Number(values.runs ?? 5000), values.only);
+else if (values.mutations) process.exitCode = await findMutations(from, Number(values.runs ?? 300), values.only);
 else await many(from, Number(values.runs ?? 1000), Number(values.jobs));
 
 async function one(plan: Plan, name: string): Promise<void> {
@@ -76,7 +77,7 @@ async function many(first: number, count: number, jobs: number): Promise<void> {
     await keep(generate(failure.seed), failure, `seed ${failure.seed}`);
   }
   if (result.failures.length > 0) process.exitCode = 1;
-  const missing = missingMarks(new Map(result.marks));
+  const missing = missingMarks(new Map(result.marks), first >= STALE_SEED_MIN);
   if (missing.length === 0 || result.runs < RUNS_TO_COVER_ALL) return;
   console.log(`never came up: ${missing.join(', ')}`);
   process.exitCode = 1;

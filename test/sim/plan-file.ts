@@ -1,7 +1,6 @@
-/** Stores plans that once failed as files, which every test run replays. */
+/** Stores plans that once failed as files, which the long suite replays. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { generate } from './generator.ts';
 import type { Plan } from './plan.ts';
 
 export const REGRESSIONS = join(import.meta.dirname, 'regressions');
@@ -18,10 +17,11 @@ export function readPlan(path: string): PlanFile {
 
 /** Writes one operation, fault or setting per line. */
 export function writePlan(path: string, { found, plan }: PlanFile): void {
-  const { seed, knobs, clients, faults } = plan;
+  const { seed, schedule, knobs, clients, faults } = plan;
   const settings = Object.entries(knobs).map(([name, value]) => `${JSON.stringify(name)}: ${JSON.stringify(value)}`);
   const parts = [
     `"seed": ${seed}`,
+    ...(schedule === undefined ? [] : [`"schedule": ${schedule}`]),
     `"knobs": ${block('{', settings, '}')}`,
     `"clients": ${list(clients.map(({ operations }) => `{ "operations": ${list(operations.map(line))} }`))}`,
     `"faults": ${list(faults.map(line))}`,
@@ -40,13 +40,6 @@ function list(items: readonly string[]): string {
 
 function block(open: string, items: readonly string[], close: string): string {
   return `${open}\n${items.map((item) => `  ${item.replaceAll('\n', '\n  ')}`).join(',\n')}\n${close}`;
-}
-
-/** Where a plan comes from: a seed, or a file in REGRESSIONS. */
-export type PlanName = number | string;
-
-export function planOf(name: PlanName): Plan {
-  return typeof name === 'number' ? generate(name) : readPlan(join(REGRESSIONS, name)).plan;
 }
 
 export function regressions(): string[] {

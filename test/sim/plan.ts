@@ -5,6 +5,8 @@
 
 export interface Plan {
   readonly seed: number;
+  /** Selects other delays for the network, the disks and the timers, as a change to the server would. Default: 0. */
+  readonly schedule?: number;
   readonly knobs: Knobs;
   readonly clients: readonly ClientPlan[];
   /** In any order. */
@@ -206,6 +208,9 @@ export interface ReadFault {
   readonly isOfStorage: boolean;
 }
 
+/** The member loses its disk after it is sent a vote request, or sends a vote, an acknowledgement or a membership change. */
+export type LossTrigger = 'voteRequest' | 'vote' | 'acknowledgement' | 'change';
+
 interface FaultBase {
   readonly atMs: number;
   /** The affected member. Default, or if there is no leader: the first member. */
@@ -283,6 +288,22 @@ export type Fault = FaultBase &
     | { readonly kind: 'slowCpu'; readonly forMs: number; readonly costMs: number }
     /** Pauses the process, which delays all of its work. */
     | { readonly kind: 'pause'; readonly forMs: number }
+    /** Like a pause, but the monotonic clock and the timers stop too, so the process notices no delay. */
+    | { readonly kind: 'suspend'; readonly forMs: number }
+    /** The messages to and from the member arrive after `forMs`. With `isOvertaken`, those of the second half pass at once. */
+    | { readonly kind: 'holdMessages'; readonly forMs: number; readonly isOvertaken: boolean }
+    /** A disk is lost `afterMs` after the next trigger, and `againMs` after the member's return (world/timed-loss.ts). */
+    | {
+        readonly kind: 'timedLoss';
+        readonly trigger: LossTrigger;
+        /** What delays the member at the other end of the trigger, for `forMs`. */
+        readonly peer: 'suspended' | 'held' | 'overtaken';
+        readonly forMs: number;
+        readonly afterMs: number;
+        readonly downMs: number;
+        readonly asFounder: boolean;
+        readonly againMs?: number;
+      }
     /** All watch streams stop reading. */
     | { readonly kind: 'slowWatcher'; readonly forMs: number }
   );

@@ -46,12 +46,12 @@ function withClient(plan: Plan, at: number, client: ClientPlan): Plan {
 }
 
 /** Removes runs of items, from long to short and from the end, because a failure's cause tends to be just before it. */
-async function withFewer<T>(
+export async function withFewer<T, P>(
   items: readonly T[],
-  rebuild: (items: readonly T[]) => Plan,
-  plan: Plan,
-  fails: Fails,
-): Promise<Plan> {
+  rebuild: (items: readonly T[]) => P,
+  plan: P,
+  fails: (plan: P) => Promise<boolean>,
+): Promise<P> {
   let left = items;
   let best = plan;
   for (let size = left.length; size >= 1; size = Math.floor(size / 2)) {

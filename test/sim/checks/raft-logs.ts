@@ -54,7 +54,7 @@ export class RaftLogs {
   readonly #disks = new Map<SimNode, DiskLog>();
   readonly #diskOfMember = new Map<bigint, DiskLog>();
   /** The logs of lost disks, by member. */
-  readonly #lostDisks = new Map<bigint, DiskLog>();
+  readonly #lostDisks = new Map<bigint, readonly DiskLog[]>();
   readonly #followed = new Map<SimProcess, Followed>();
   /** Each member's vote, by member and term. */
   readonly #votes = new Map<string, bigint>();
@@ -117,7 +117,14 @@ export class RaftLogs {
   lost(node: SimNode): void {
     const before = this.#disks.get(node);
     this.#disks.delete(node);
-    for (const [id, disk] of this.#diskOfMember) if (disk === before) this.#lostDisks.set(id, disk);
+    for (const [id, disk] of this.#diskOfMember)
+      if (disk === before) this.#lostDisks.set(id, [...(this.#lostDisks.get(id) ?? []), disk]);
+  }
+
+  /** Whether the disk of another current or former member holds every committed entry. */
+  isCommittedWithout(lost: bigint): boolean {
+    const index = this.#committed.length - 1;
+    return [...this.#diskOfMember].some(([id, disk]) => id !== lost && disk.holds(index, this.#committed[index] ?? 0));
   }
 
   /**
@@ -346,7 +353,9 @@ export class RaftLogs {
    */
   #checkQuorum({ name }: SimProcess, { applied }: Followed, index: number, term: number): void {
     const holds = (id: bigint): boolean =>
-      [this.#diskOfMember, this.#lostDisks].some((disks) => disks.get(id)?.holds(index, term) === true);
+      [this.#diskOfMember.get(id), ...(this.#lostDisks.get(id) ?? [])].some(
+        (disk) => disk?.holds(index, term) === true,
+      );
     const byQuorum = (at: number): boolean => {
       const voters = this.#cluster.votersAt(at);
       return 2 * voters.filter(holds).length > voters.length;

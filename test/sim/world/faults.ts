@@ -105,6 +105,13 @@ function inflict(world: SimWorld, node: SimNode, clients: readonly SimClient[], 
     case 'pause':
       marks.hit('pause');
       return machine.spend(fault.forMs);
+    case 'suspend':
+      marks.hit('suspend');
+      return machine.suspend(fault.forMs);
+    case 'holdMessages':
+      return holdMessages(world, node, fault.forMs, fault.isOvertaken);
+    case 'timedLoss':
+      return world.timedLoss.arm(fault);
     case 'slowWatcher':
       marks.hit('slowWatcher');
       for (const { watches } of clients) watches.setReading(false);
@@ -158,6 +165,19 @@ function breakLinks({ nodes, links, marks }: SimWorld, victim: SimNode, fault: L
   }
 }
 
+export function holdMessages(
+  { nodes, links, marks }: SimWorld,
+  node: SimNode,
+  forMs: number,
+  isOvertaken: boolean,
+): void {
+  for (const { name } of nodes.filter((other) => other !== node)) {
+    marks.hit('messagesHeld');
+    links.hold(node.name, name, forMs, isOvertaken);
+    links.hold(name, node.name, forMs, isOvertaken);
+  }
+}
+
 type DiskFault = Extract<Fault, { kind: 'syncError' | 'writeError' | 'createError' | 'commitError' }>;
 
 function breakDisk(world: SimWorld, node: SimNode, fault: DiskFault): void {
@@ -201,6 +221,7 @@ export async function heal(world: SimWorld, clients: readonly SimClient[]): Prom
   for (const { watches } of clients) watches.setReading(true);
   world.links.heal();
   const stuckUntilMs = Math.max(
+    world.links.releasedMs,
     ...world.nodes.flatMap(({ disk, database, machine }) => [
       disk.stuckUntilMs,
       database.timing.stuckUntilMs,

@@ -15,6 +15,8 @@ interface Link {
   lossEvery: number;
   slowUntilMs: number;
   slowMs: number;
+  /** What is sent before `untilMs` leaves at `releaseMs`. Later messages overtake it if they are sent before then. */
+  hold?: { readonly untilMs: number; readonly releaseMs: number };
   /** When the last message of each kind arrives. */
   readonly lastMs: Map<string, number>;
 }
@@ -28,6 +30,7 @@ export class Links {
   readonly #marks: Marks;
   readonly #delayMs: number;
   readonly #links = new Map<string, Link>();
+  #releasedMs = 0;
 
   constructor(scheduler: Scheduler, random: Random, marks: Marks, delayMs: number) {
     this.#scheduler = scheduler;
@@ -49,6 +52,17 @@ export class Links {
     Object.assign(this.#link(from, to), { slowUntilMs: this.#scheduler.nowMs + forMs, slowMs });
   }
 
+  hold(from: string, to: string, forMs: number, isOvertaken: boolean): void {
+    const { nowMs } = this.#scheduler;
+    this.#link(from, to).hold = { untilMs: nowMs + (isOvertaken ? forMs / 2 : forMs), releaseMs: nowMs + forMs };
+    this.#releasedMs = Math.max(this.#releasedMs, nowMs + forMs);
+  }
+
+  /** When the last hold ends. heal() does not end one early. */
+  get releasedMs(): number {
+    return this.#releasedMs;
+  }
+
   heal(): void {
     for (const link of this.#links.values()) link.cutUntilMs = link.lossyUntilMs = link.slowUntilMs = 0;
   }
@@ -58,7 +72,7 @@ export class Links {
   }
 
   /**
-   * Messages of one kind stay in order, unless the link is lossy. With `once`, the message may be lost but not
+   * Messages of one kind stay in order, unless the link is lossy or held. With `once`, the message may be lost but not
    * duplicated.
    */
   arrivals(from: string, to: string, kind: string, sentMs: number, once: boolean): Arrivals {
@@ -69,6 +83,8 @@ export class Links {
       return [];
     }
     const atMs = sentMs + this.delayMs(from, to);
+    const { hold } = link;
+    if (hold !== undefined && this.#scheduler.nowMs < hold.untilMs) return [Math.max(sentMs, hold.releaseMs)];
     const lastMs = link.lastMs.get(kind) ?? 0;
     if (!lossy) {
       link.lastMs.set(kind, Math.max(atMs, lastMs));
@@ -87,9 +103,11 @@ export class Links {
   }
 
   delayMs(from: string, to: string): number {
-    const { slowUntilMs, slowMs } = this.#link(from, to);
-    const usualMs = slowUntilMs > this.#scheduler.nowMs ? slowMs : this.#delayMs;
-    return usualMs * (0.2 + 1.6 * this.#random.fraction());
+    const { slowUntilMs, slowMs, hold } = this.#link(from, to);
+    const { nowMs } = this.#scheduler;
+    const heldMs = hold !== undefined && nowMs < hold.untilMs ? hold.releaseMs - nowMs : 0;
+    const usualMs = slowUntilMs > nowMs ? slowMs : this.#delayMs;
+    return heldMs + usualMs * (0.2 + 1.6 * this.#random.fraction());
   }
 
   #link(from: string, to: string): Link {

@@ -12,6 +12,7 @@ export class Machine {
   lookCostMs: number;
   readonly #scheduler: Scheduler;
   #busyUntilMs = 0;
+  #suspendedMs = 0;
 
   constructor(scheduler: Scheduler, name: string, lookCostMs: number) {
     this.#scheduler = scheduler;
@@ -31,6 +32,27 @@ export class Machine {
 
   spend(costMs: number): void {
     this.#busyUntilMs = this.nowMs + costMs;
+  }
+
+  /** The total time that the monotonic clock has missed. */
+  get suspendedMs(): number {
+    return this.#suspendedMs;
+  }
+
+  suspend(forMs: number): void {
+    this.spend(forMs);
+    this.#suspendedMs += forMs;
+  }
+
+  /** Schedules a timer, which each suspension postpones. The returned function cancels it. */
+  timer(atMs: number, label: string, run: () => void, needsCpu: boolean = true): () => void {
+    const suspendedMs = this.#suspendedMs;
+    const fire = (): void => {
+      if (this.#suspendedMs === suspendedMs) run();
+      else cancel = this.timer(atMs + this.#suspendedMs - suspendedMs, label, run, needsCpu);
+    };
+    let cancel = this.#scheduler.at(atMs, label, fire, needsCpu ? this : undefined);
+    return () => cancel();
   }
 
   /** A new process finds an idle processor. */

@@ -124,7 +124,19 @@ export const CLUSTER_MARKS = [
   'repairedByLeader',
 ] as const;
 
-export type Mark = (typeof MARKS)[number] | (typeof CLUSTER_MARKS)[number];
+/** Additional marks for the seeds that stale-plans.ts extends. */
+export const STALE_MARKS = [
+  'suspend',
+  'messagesHeld',
+  'messageOutlivesReceiverDisk',
+  'messageOutlivesSenderDisk',
+  'diskLostInElection',
+  'diskLostInChange',
+  'diskLostAgain',
+  'awaitsOperator',
+] as const;
+
+export type Mark = (typeof MARKS | typeof CLUSTER_MARKS | typeof STALE_MARKS)[number];
 
 /** Counts how often each mark was reached. */
 export class Marks {
@@ -140,6 +152,6 @@ export class Marks {
 }
 
 /** Returns the marks that a batch did not reach. */
-export function missingMarks(counts: ReadonlyMap<Mark, number>): Mark[] {
-  return [...MARKS, ...CLUSTER_MARKS].filter((mark) => !counts.has(mark));
+export function missingMarks(counts: ReadonlyMap<Mark, number>, hasStalePlans: boolean): Mark[] {
+  return [...MARKS, ...CLUSTER_MARKS, ...(hasStalePlans ? STALE_MARKS : [])].filter((mark) => !counts.has(mark));
 }

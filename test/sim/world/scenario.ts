@@ -79,6 +79,7 @@ export class Scenario {
       'intact data is not served',
     );
     world.damage.checkForFalseAlarms();
+    if (await this.#awaitsOperator()) return world.marks.hit('awaitsOperator');
     await this.#serves();
     const settlesMs = world.plan.knobs.lookCostMs > SLOW_CLOCK_READ_MS ? SLOW_SETTLES_WITHIN_MS : SETTLES_WITHIN_MS;
     await Promise.race([done, this.#until(() => running === 0, settlesMs, 'requests hang')]);
@@ -116,6 +117,14 @@ export class Scenario {
       require(this.#world.nowMs < deadlineMs, rule, () => `not within ${withinMs} ms`);
       await this.#world.sleep(POLL_MS, 'wait');
     }
+  }
+
+  /** Whether a loss beyond the limits of unaided recovery has left its member waiting. The run then ends. */
+  async #awaitsOperator(): Promise<boolean> {
+    const world = this.#world;
+    const deadlineMs = world.nowMs + this.#withinMs;
+    while (world.timedLoss.mayAwaitOperator && world.nowMs < deadlineMs) await world.sleep(POLL_MS, 'wait');
+    return world.timedLoss.mayAwaitOperator;
   }
 
   /** The current members. */

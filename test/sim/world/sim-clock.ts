@@ -26,7 +26,7 @@ export class SimClock implements Clock {
     this.#machine = machine;
     this.#label = label;
     this.#isAlive = isAlive;
-    this.#startMs = scheduler.nowMs - random.fraction() * 1000;
+    this.#startMs = scheduler.nowMs - machine.suspendedMs - random.fraction() * 1000;
   }
 
   wallMs(): number {
@@ -40,23 +40,22 @@ export class SimClock implements Clock {
 
   /** Converts virtual time to this process's monotonic time. */
   monotonicOf(nowMs: number): number {
-    return nowMs - this.#startMs;
+    return nowMs - this.#machine.suspendedMs - this.#startMs;
   }
 
   after(delayMs: number, run: () => void): () => void {
     const lateMs = TIMER_LATE_MS * this.#random.fraction();
-    return this.#schedule(this.#machine.nowMs + delayMs + lateMs, 'timer', run);
+    return this.#machine.timer(this.#machine.nowMs + delayMs + lateMs, `${this.#label} timer`, this.#ifAlive(run));
   }
 
   soon(run: () => void): void {
     this.#soonMs = Math.max(this.#soonMs, this.#machine.nowMs + SOON_LATE_MS * this.#random.fraction());
-    this.#schedule(this.#soonMs, 'soon', run);
+    this.#scheduler.at(this.#soonMs, `${this.#label} soon`, this.#ifAlive(run), this.#machine);
   }
 
-  #schedule(atMs: number, what: string, run: () => void): () => void {
-    const inTime = (): void => {
+  #ifAlive(run: () => void): () => void {
+    return () => {
       if (this.#isAlive()) run();
     };
-    return this.#scheduler.at(atMs, `${this.#label} ${what}`, inTime, this.#machine);
   }
 }

@@ -59,6 +59,8 @@ const RANGE_CHUNK_BYTES = 200;
 
 export interface NodeHost extends PeersHost {
   readonly trace: Trace;
+  /** Added to the seeds that decide delays. */
+  readonly scheduleOffset: number;
   /** Set in the runs whose members write a backup. */
   readonly backup?: SimBackup | undefined;
   /** The process has read its state from disk and done nothing else yet. */
@@ -118,8 +120,8 @@ export class SimNode {
     this.#host = host;
     this.name = name;
     this.#knobs = knobs;
-    this.#random = new SeededRandom(seed);
-    const diskRandom = new SeededRandom(seed + 1);
+    this.#random = new SeededRandom(seed + host.scheduleOffset);
+    const diskRandom = new SeededRandom(seed + host.scheduleOffset + 1);
     const { lookCostMs, syncMs, commitMs, visibleAtOnce } = knobs;
     const machine = new Machine(scheduler, name, lookCostMs);
     this.machine = machine;

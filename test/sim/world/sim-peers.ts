@@ -231,12 +231,16 @@ export class SimPeers implements PeerNetwork, PeerTransport {
     if (arrivals.length === 0) return this.#noticeLoss(to);
     const bytes = encodeMessage(message);
     const { nowMs: leavesMs } = machine;
+    const [{ losses: ofSender }, { losses: ofReceiver }] = [this.#process.node, node];
     for (const atMs of arrivals) {
       const arrive = (): void => {
         if (!this.#process.hasLivedUntil(leavesMs)) return;
         const handler = node.process?.peers.handler;
-        if (handler === undefined || node.process === undefined) this.#noticeLoss(to);
-        else if (this.#host.mayReach(node, message)) node.process.peers.#receive(handler, decodeMessage(bytes), this);
+        if (handler === undefined || node.process === undefined) return this.#noticeLoss(to);
+        if (!this.#host.mayReach(node, message)) return;
+        if (node.losses > ofReceiver) this.#host.marks.hit('messageOutlivesReceiverDisk');
+        if (this.#process.node.losses > ofSender) this.#host.marks.hit('messageOutlivesSenderDisk');
+        node.process.peers.#receive(handler, decodeMessage(bytes), this);
       };
       scheduler.at(atMs, 'peer message', arrive, node.machine);
     }
@@ -373,7 +377,9 @@ export class SimPeers implements PeerNetwork, PeerTransport {
       await this.#travel(node.name, this.#process.node);
       return result;
     };
-    const timeout = scheduler.sleep(CALL_TIMEOUT_MS, 'peer call timed out').then((): never => {
+    const timeout = new Promise<void>((resolve) => {
+      this.#process.node.machine.timer(scheduler.nowMs + CALL_TIMEOUT_MS, 'peer call timed out', resolve, false);
+    }).then((): never => {
       throw new PeerCallError('no response');
     });
     return Promise.race([respond(), timeout]);

@@ -11,7 +11,7 @@ import { LockBook } from '../checks/lock-book.ts';
 import { checkState, Leaders, Monotonic } from '../checks/process-state.ts';
 import { RaftLogs } from '../checks/raft-logs.ts';
 import type { Member } from '#core/membership/member.ts';
-import type { MembershipChange } from '../model/reference-cluster.ts';
+import type { MembershipChange, ReferenceMembership } from '../model/reference-cluster.ts';
 import { describeEntry } from '../model/reference-member.ts';
 import type { Mutation } from '../mutations.ts';
 import type { Fault, Plan } from '../plan.ts';
@@ -25,6 +25,7 @@ import { Roster } from './roster.ts';
 import { Scheduler } from './scheduler.ts';
 import { SimNetwork } from './sim-network.ts';
 import { type NodeHost, SimNode, type SimProcess } from './sim-node.ts';
+import { TimedLoss } from './timed-loss.ts';
 import { Trace } from './trace.ts';
 import { require, Violation } from './violation.ts';
 
@@ -49,6 +50,7 @@ export class SimWorld implements NodeHost {
   readonly locks = new LockBook();
   readonly raftLogs: RaftLogs;
   readonly incidents = new Incidents(this);
+  readonly timedLoss = new TimedLoss(this);
   readonly damage = new Damage(this);
   violation: Violation | undefined;
   /** The faults for the next member that receives a snapshot. */
@@ -72,7 +74,8 @@ export class SimWorld implements NodeHost {
     this.plan = plan;
     this.trace = new Trace(options.withText);
     this.mutation = options.mutation;
-    const { seed, knobs } = plan;
+    const { knobs } = plan;
+    const seed = plan.seed + this.scheduleOffset;
     const { networkMs, backlogWeight } = knobs;
     this.network = new SimNetwork(this.scheduler, new SeededRandom(seed + 1), this.marks, networkMs, backlogWeight);
     this.links = new Links(this.scheduler, new SeededRandom(seed + 2), this.marks, networkMs);
@@ -90,6 +93,10 @@ export class SimWorld implements NodeHost {
     const node = new SimNode(this, name, seed + SEEDS_PER_NODE * (this.nodes.length + 1), knobs);
     this.nodes.push(node);
     this.#monotonic.set(node, new Monotonic());
+  }
+
+  get scheduleOffset(): number {
+    return (this.plan.schedule ?? 0) * SEEDS_PER_SCHEDULE;
   }
 
   get nowMs(): number {
@@ -231,15 +238,27 @@ export class SimWorld implements NodeHost {
    * flags.
    */
   survivesLossOf(node: SimNode, asFounder = false): boolean {
-    if (this.nodes.some(({ isImpaired }) => isImpaired) || !this.roster.isMember(node.name)) return false;
+    const self = this.#losable(node);
+    if (self === undefined) return false;
+    if (this.#additions > 0 && this.#isUnguardedPair) return false;
+    if (asFounder && !this.raftLogs.allHaveBeenLed(self.id)) return false;
+    return this.raftLogs.survivesLossOf(self, this.log.reference.index);
+  }
+
+  /** Whether the cluster must stay safe after the loss of this machine's data, although it may need an operator. */
+  isSafeToLose(node: SimNode): boolean {
+    const self = this.#losable(node);
+    return self !== undefined && this.raftLogs.isCommittedWithout(self.id);
+  }
+
+  /** The machine's member, if its loss would be detectable and the only one. */
+  #losable(node: SimNode): ReferenceMembership | undefined {
+    if (this.nodes.some(({ isImpaired }) => isImpaired)) return undefined;
     const self = this.log.reference.cluster.members.find(({ peerURLs }) =>
       peerURLs.some((url) => this.roster.nameAt(url) === node.name),
     );
     // To its peers, an initial member without client URLs has never run.
-    if (self === undefined || (self.clientURLs.length === 0 && this.roster.isInitialMember(node.name))) return false;
-    if (this.#additions > 0 && this.#isUnguardedPair) return false;
-    if (asFounder && !this.raftLogs.allHaveBeenLed(self.id)) return false;
-    return this.raftLogs.survivesLossOf(self, this.log.reference.index);
+    return self?.clientURLs.length === 0 && this.roster.isInitialMember(node.name) ? undefined : self;
   }
 
   /**
@@ -289,6 +308,7 @@ export class SimWorld implements NodeHost {
   sent(process: SimProcess, message: Message): void {
     if (process.node.divergence === undefined) this.raftLogs.sent(process, message);
     else this.incidents.sentByDiverged(process, message);
+    this.timedLoss.sent(process.node, message);
   }
 
   mayReach(node: SimNode, message: Message): boolean {
@@ -335,5 +355,6 @@ export class SimWorld implements NodeHost {
 
 /** Far enough apart that no two nodes share a sequence. */
 const SEEDS_PER_NODE = 1000;
+const SEEDS_PER_SCHEDULE = 1_000_003;
 /** A new machine starts within this time after it is added as a member. */
 const SWITCHED_ON_MS = 300;

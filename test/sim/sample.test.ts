@@ -1,0 +1,26 @@
+/** A few runs of the simulator for `npm test`. The long suite has the batches, the regressions and all planted bugs. */
+import { expect, test } from 'vitest';
+import { planOf } from './found-by.ts';
+import { MUTATIONS } from './mutations.ts';
+import { runPlan } from './run.ts';
+
+const SOLE_MEMBER_PLAN = 'first-start-cut-short.json';
+
+test('a simulated cluster violates no invariant amid faults', async () => {
+  const { violation, marks } = await runPlan(planOf(3));
+  expect(violation?.message).toBeUndefined();
+  expect([...marks.keys()]).toEqual(expect.arrayContaining(['newLeader', 'servedByFollower']));
+});
+
+test('a plan gives the same trace again, and another one under another schedule', async () => {
+  const plan = planOf(SOLE_MEMBER_PLAN);
+  const { violation, traceHash } = await runPlan(plan);
+  expect(violation?.message).toBeUndefined();
+  expect((await runPlan(plan)).traceHash).toBe(traceHash);
+  expect((await runPlan({ ...plan, schedule: 1 })).traceHash).not.toBe(traceHash);
+});
+
+test('the simulator detects a planted bug', async () => {
+  const mutation = MUTATIONS.find(({ name }) => name === 'term and vote are not stored');
+  expect((await runPlan(planOf(3), { mutation })).violation).toBeDefined();
+});
