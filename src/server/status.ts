@@ -20,7 +20,7 @@ export interface Conditions {
   readonly awaitsSnapshot: boolean;
   /** It has set its database aside, and asks its peers for a state. */
   readonly awaitsState: boolean;
-  /** It lacks data that the cluster was restored with. Not reported once the member is damaged. */
+  /** It lacks data that the cluster was restored with. */
   readonly lacksData: boolean;
   /** Its results differ from a peer's, and no majority has confirmed them yet. */
   readonly isInDoubt: boolean;
@@ -102,7 +102,7 @@ export function isCatchingUp({ isNew, isRejoining, awaitsSnapshot, awaitsState }
 
 /** The owners of the conditions. */
 export interface StatusSources {
-  readonly raft: Pick<Raft, 'awaitsSnapshot' | 'hasLostLog' | 'isRejoining' | 'mayLead'>;
+  readonly raft: Pick<Raft, 'awaitsSnapshot' | 'hasLostLog' | 'isCatchingUp' | 'stateFaults'>;
   readonly node: Pick<MemberStatus, 'isSoleVoter'>;
   readonly disk: Pick<Conditions, 'isStalled'>;
   /** undefined if the member started past its initial state. */
@@ -114,12 +114,11 @@ export function statusOf({ raft, node, disk, admission, integrity }: StatusSourc
   return {
     isChecking: admission?.isChecking === true,
     isUnconfirmed: admission?.isUnconfirmed === true,
-    isNew: raft.isRejoining && !raft.hasLostLog,
+    isNew: raft.isCatchingUp && !raft.hasLostLog,
     isRejoining: raft.hasLostLog,
     awaitsSnapshot: raft.awaitsSnapshot && !integrity.awaitsState,
     awaitsState: raft.awaitsSnapshot && integrity.awaitsState,
-    // These are the two reasons for Raft.neverLead().
-    lacksData: !raft.mayLead && !integrity.isDamaged,
+    lacksData: raft.stateFaults.has('lacks-data'),
     isDamaged: integrity.isDamaged,
     isInDoubt: integrity.isInDoubt,
     isDiffering: integrity.isDiffering,

@@ -33,8 +33,8 @@ export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
   mutation(
     'a member does not detect that its disk was rolled back',
     'src/core/raft/rejoining.ts',
-    'if (state.rejoining !== undefined || !expectsLostEntries(state, message)) return;',
-    'if (state.newcomer === undefined || !expectsLostEntries(state, message)) return;',
+    'if (!expectsLostEntries(state, message)) return true;',
+    'if ((state.rejoining ?? state.newcomer) === undefined || !expectsLostEntries(state, message)) return true;',
   ),
   mutation(
     'a disk rollback is detected only if the log is too short',

@@ -26,7 +26,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   }),
   mutation('a candidate that lacks committed entries is elected', {
     file: 'src/core/raft/elections.ts',
-    before: 'free && hasEnoughLog(state, message) && mayVote',
+    before: 'free && state.log.isUpToDate(message.index, message.logTerm) && mayVote',
     after: 'free && mayVote',
   }),
   mutation('a member votes twice in a term', {
@@ -198,14 +198,14 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     after: 'const mayVote = true;',
   }),
   mutation('one of two voters that lost its log votes for any candidate', {
-    file: 'src/core/raft/rejoining.ts',
-    before: 'return from === this.#otherOfTwo && !entries.some(addsVoter);',
-    after: 'return from > 0n && this.#otherOfTwo !== undefined && !entries.some(addsVoter);',
+    file: 'src/core/raft/elections.ts',
+    before: "return isInEveryQuorum(state) ? 'granted' : 'abstained';",
+    after: "return 'granted';",
   }),
   mutation('a member that lost its log follows any leader', {
     file: 'src/core/raft/rejoining.ts',
-    before: 'if (this.mayFollow(state, state.term) && !expectsLostEntries(state, message)) return true;',
-    after: 'if (state.term > 0) return true;',
+    before: 'if (state.rejoining?.mayFollow(state.term) !== false) {',
+    after: 'if (state.rejoining !== undefined) return true;\n  {',
   }),
   mutation('a member that lost its log forgets the loss at its next start', {
     file: 'src/member/bootstrap/directory/markers.ts',

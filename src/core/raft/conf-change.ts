@@ -52,6 +52,14 @@ export function addsVoter(entry: { type: number; data: Uint8Array }): boolean {
   return change !== undefined && asV2(change).changes.some(({ type }) => type === ConfChangeType.ConfChangeAddNode);
 }
 
+/** Whether this entry removes `id`. The server never makes a voter a learner, so nothing else ends a vote. */
+export function removesVoter(entry: { type: number; data: Uint8Array }, id: bigint): boolean {
+  const change = decodeAnyConfChange(entry);
+  const isRemoval = ({ type, nodeId }: ConfChangeSingle): boolean =>
+    nodeId === id && type === ConfChangeType.ConfChangeRemoveNode;
+  return change !== undefined && asV2(change).changes.some(isRemoval);
+}
+
 function asV2(change: AnyConfChange): ConfChangeV2 {
   if ('changes' in change) return change;
   return {

@@ -3,8 +3,11 @@ import { EMPTY, equalBytes } from '../base/bytes.ts';
 import { utf8Encode } from '../base/utf8.ts';
 import { EntryType, MessageType, type Entry, type Message } from '../gen/raftpb.ts';
 import { addsVoter, isConfChangeEntry } from './conf-change.ts';
-import { newMessage } from './messages.ts';
+import { ABSTENTION, isAbstention, newMessage } from './messages.ts';
+import type { VoteResult } from './quorum.ts';
 import type { RaftState } from './raft-state.ts';
+import type { Vote } from './tracker.ts';
+import { isInEveryQuorum, requiredVoters } from './two-voters.ts';
 import { NONE } from './types.ts';
 
 /** Marks a vote request that results from a leadership transfer. It bypasses leader stickiness. */
@@ -40,13 +43,13 @@ export function campaign(state: RaftState, kind: CampaignKind): boolean {
 
 function startPreVote(state: RaftState): void {
   state.becomePreCandidate();
-  if (state.tracker.recordVote(state.id, true) === 'won') startVote(state, 'timeout');
+  if (count(state, state.id, 'granted') === 'won') startVote(state, 'timeout');
   else requestVotes(state, MessageType.MsgPreVote, state.term + 1, EMPTY);
 }
 
 function startVote(state: RaftState, kind: CampaignKind): void {
   state.becomeCandidate();
-  if (state.tracker.recordVote(state.id, true) === 'won') lead(state);
+  if (count(state, state.id, 'granted') === 'won') lead(state);
   else requestVotes(state, MessageType.MsgVote, state.term, kind === 'transfer' ? CAMPAIGN_TRANSFER : EMPTY);
 }
 
@@ -65,9 +68,8 @@ function requestVotes(state: RaftState, type: number, term: number, context: Uin
 }
 
 /**
- * The uncommitted entries that add a voter. If one of them has committed elsewhere, the larger cluster may have
- * continued without this candidate, and a rejoining member must refuse its vote (RejoiningRules.mayVoteFor). etcd members
- * neither send nor read entries in a vote request.
+ * The uncommitted entries that add a voter. Only a rejoining member of release 0.4.0 or earlier reads them: it refuses
+ * its vote, because the larger cluster may have continued without this candidate.
  */
 function pendingVoters({ log }: RaftState): Entry[] {
   const { committed, lastIndex } = log;
@@ -83,47 +85,37 @@ function lead(state: RaftState): void {
 /** Raft.step() has already dropped requests from earlier terms, and adopted the later term of a MsgVote. */
 export function onVoteRequest(state: RaftState, message: Message): void {
   const preVote = message.type === MessageType.MsgPreVote;
-  const isTooEarly = state.rejoining?.isTooEarly(message) === true;
-  if (isTooEarly) state.becomeFollower(state.term + 1, NONE);
   const free =
     state.vote === message.from ||
     (state.vote === NONE && state.leader === NONE) ||
     (preVote && message.term > state.term);
   const mayVote = state.rejoining?.mayVoteFor(message) !== false;
-  const granted = free && hasEnoughLog(state, message) && mayVote && !isTooEarly;
+  const granted = free && state.log.isUpToDate(message.index, message.logTerm) && mayVote;
   const response = newMessage(preVote ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp, message.from);
   // A granted pre-vote carries the requested term. A refusal carries this member's term, for the candidate to adopt.
   response.term = granted ? message.term : state.term;
   response.reject = !granted;
   if (!granted) sendCommit(state, response);
+  if (!granted && state.rejoining !== undefined) abstain(state, message, response);
   state.send(response);
-  if (preVote || isTooEarly) return;
-  if (granted) {
+  if (granted && !preVote) {
     state.electionElapsed = 0;
     state.vote = message.from;
-  } else if (!mayVote) state.rejoining?.refuse(state);
+  }
 }
 
-/**
- * The other of two voters holds every committed entry, and a rejoining member cannot be elected in its place. So the
- * uncommitted end of that member's log does not count, unless a membership change may have ended the pair.
- */
-function hasEnoughLog({ id, log, tracker, rejoining }: RaftState, { from, index, logTerm }: Message): boolean {
-  if (log.isUpToDate(index, logTerm)) return true;
-  if (from !== rejoining?.otherOfTwo || index < log.committed) return false;
-  const hasThirdVoter = [...tracker.progress.keys()].some(
-    (each) => each !== id && each !== from && tracker.isVoter(each),
-  );
-  // A change beyond the candidate's log has not committed.
-  return !hasThirdVoter && !log.hasUnappliedChange(index);
+/** Marks a refusal as an abstention (two-voters.ts), unless the candidate evidently lacks a committed entry. */
+function abstain({ log, term }: RaftState, request: Message, response: Message): void {
+  if (request.index < log.committed) return;
+  response.context = ABSTENTION;
+  // A pre-candidate drops a response from before its own term, which this member may have forgotten.
+  response.term = Math.max(term, request.term - 1);
 }
 
 /** Whether a vote request must be ignored because this member hears from a live leader. */
 export function sticksToLeader(state: RaftState, message: Message): boolean {
   if (message.type !== MessageType.MsgVote && message.type !== MessageType.MsgPreVote) return false;
   if (equalBytes(message.context, CAMPAIGN_TRANSFER)) return false;
-  // A rejoining member must see every election, to know that the winner was elected without its vote.
-  if (state.rejoining !== undefined) return false;
   return state.limits.checkQuorum && state.leader !== NONE && state.electionElapsed < state.limits.electionTicks;
 }
 
@@ -147,8 +139,17 @@ export function onVoteResponse(state: RaftState, message: Message): void {
   if (state.role === 'follower') return;
   const awaited = state.role === 'pre-candidate' ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp;
   if (message.type !== awaited) return;
-  const result = state.tracker.recordVote(message.from, !message.reject);
+  const result = count(state, message.from, voteIn(state, message));
   if (result === 'lost') state.becomeFollower(state.term, NONE);
   else if (result === 'won' && state.role === 'pre-candidate') startVote(state, 'timeout');
   else if (result === 'won') lead(state);
+}
+
+function voteIn(state: RaftState, response: Message): Vote {
+  if (isAbstention(response)) return isInEveryQuorum(state) ? 'granted' : 'abstained';
+  return response.reject ? 'refused' : 'granted';
+}
+
+function count(state: RaftState, voter: bigint, vote: Vote): VoteResult {
+  return state.tracker.recordVote(voter, vote, requiredVoters(state));
 }

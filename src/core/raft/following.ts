@@ -8,16 +8,21 @@ export function onAppend(state: RaftState, message: Message): void {
   const { log } = state;
   const { index, logTerm, entries } = message;
   // Committed entries already match the leader's log, so there is nothing to check or append up to the commit index.
-  if (index < log.committed) return accept(state, message.from, log.committed);
+  if (index < log.committed) return accept(state, message, log.committed);
   const last = log.merge({ index, term: logTerm }, entries);
   if (last === undefined) return reject(state, message);
   log.commitTo(Math.min(message.commit, last));
-  accept(state, message.from, last);
+  accept(state, message, last);
 }
 
-function accept(state: RaftState, leader: bigint, index: number): void {
-  const response = newMessage(MessageType.MsgAppResp, leader);
+function accept(state: RaftState, { from, commit, snapshot }: Message, index: number): void {
+  const response = newMessage(MessageType.MsgAppResp, from);
   response.index = index;
+  if (state.isPassive) {
+    response.index = Math.min(index, Math.max(commit, snapshot?.metadata?.index ?? 0));
+    // For the other of two voters (two-voters.ts). Other leaders read this field only in a rejection.
+    response.rejectHint = index;
+  }
   state.acknowledged.mayHaveSent = true;
   state.send(response);
 }
@@ -43,14 +48,15 @@ export function onHeartbeat(state: RaftState, message: Message): void {
   // the leader's term matches the leader's. Any other log is behind, and learns the commit index with the next entries.
   if (log.lastTerm === state.term) log.commitTo(message.commit);
   const response = newMessage(MessageType.MsgHeartbeatResp, message.from);
-  response.context = message.context;
+  // The context confirms the leader's reads.
+  if (!state.isPassive) response.context = message.context;
   state.send(response);
 }
 
 export function onSnapshot(state: RaftState, message: Message): void {
   const { log } = state;
   const restored = message.snapshot !== undefined && restore(state, message.snapshot);
-  accept(state, message.from, restored ? log.lastIndex : log.committed);
+  accept(state, message, restored ? log.lastIndex : log.committed);
 }
 
 /** Returns false if the log already covers the snapshot, or if the snapshot's configuration lacks this member. */

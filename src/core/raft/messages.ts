@@ -1,9 +1,17 @@
 /** Building messages: every message has all fields, so that all share one object layout. */
-import { EMPTY } from '../base/bytes.ts';
+import { EMPTY, equalBytes } from '../base/bytes.ts';
+import { utf8Encode } from '../base/utf8.ts';
 import { MessageType, type Entry, type Message } from '../gen/raftpb.ts';
 
 const NO_ENTRIES: Entry[] = [];
 const NO_RESPONSES: Message[] = [];
+
+/** The context of a vote refusal by a member that has lost its log. etcd members and earlier releases ignore it. */
+export const ABSTENTION = utf8Encode('Abstention');
+
+export function isAbstention({ reject, context }: Message): boolean {
+  return reject && equalBytes(context, ABSTENTION);
+}
 
 /** A message of `type` to `to`; the other fields are zero until set. The sender fills in from and term. */
 export function newMessage(type: number, to: bigint): Message {

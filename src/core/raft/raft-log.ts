@@ -301,10 +301,9 @@ export class RaftLog {
     return this.#entries.slice(from - this.firstIndex, this.#committed + 1 - this.firstIndex);
   }
 
-  /** Whether an unapplied entry in memory, up to `through`, is a membership change. It need not be committed. */
-  hasUnappliedChange(through = Infinity): boolean {
-    const unapplied = this.#entries.slice(Math.max(0, this.#applied + 1 - this.firstIndex));
-    return unapplied.some((entry) => entry.index <= through && isConfChangeEntry(entry));
+  /** The membership changes among the unapplied entries in memory. They need not be committed. */
+  unappliedChanges(): Entry[] {
+    return this.#entries.slice(Math.max(0, this.#applied + 1 - this.firstIndex)).filter(isConfChangeEntry);
   }
 
   setApplied(index: number): void {

@@ -13,12 +13,20 @@ import type { Acknowledged } from './acknowledged.ts';
 import { confStateOf, configurationFrom, type Configuration } from './configuration.ts';
 import { Durability } from './durability.ts';
 import { hexIdLogger } from './hex-id-logger.ts';
-import { isForwardedRequest } from './messages.ts';
+import { isAbstention, isForwardedRequest } from './messages.ts';
 import { RaftLog, payloadBytes } from './raft-log.ts';
 import { ReadOnly, type PendingRead } from './read-only.ts';
 import { RejoiningRules } from './rejoining.ts';
 import { Tracker } from './tracker.ts';
-import { NONE, type DiskHealth, type RaftOptions, type ReadState, type RejoiningOptions, type Role } from './types.ts';
+import {
+  NONE,
+  type DiskHealth,
+  type RaftOptions,
+  type ReadState,
+  type RejoiningOptions,
+  type Role,
+  type StateFault,
+} from './types.ts';
 
 /** The options with their defaults filled in. */
 export interface RaftLimits {
@@ -71,13 +79,14 @@ export class RaftState {
   /** Leader: there may be entries or a commit index that followers were not sent; ready() sends them. */
   appendsDue = false;
 
-  /** False if the state machine cannot be trusted. The member then never campaigns. */
-  mayLead = true;
+  /** A member with any of these never campaigns. */
+  readonly stateFaults = new Set<StateFault>();
   diskHealth: DiskHealth = 'healthy';
   /** Set while this member is known to have lost data and has not caught up (rejoining.ts). */
   rejoining: RejoiningRules | undefined;
   /** Set while a member that joined as new has not caught up. It may still turn out to have lost data. */
   newcomer: RejoiningOptions | undefined;
+  readonly newRejoinEntry: RaftOptions['newRejoinEntry'];
   readonly onRollback: RaftOptions['onRollback'];
   acknowledged: Acknowledged = { mayHaveSent: true, index: 0 };
 
@@ -119,6 +128,7 @@ export class RaftState {
     const { rejoining } = options;
     if (rejoining?.isCertain === true) this.rejoining = new RejoiningRules(rejoining);
     else this.newcomer = rejoining;
+    this.newRejoinEntry = options.newRejoinEntry;
     this.onRollback = options.onRollback;
     this.drawElectionTimeout();
   }
@@ -126,7 +136,12 @@ export class RaftState {
   /** Whether this member may campaign: it is a voter with a complete log, a trusted state machine and a working disk. */
   get promotable(): boolean {
     const hasFullLog = !this.log.awaitsSnapshot && this.rejoining === undefined;
-    return this.tracker.isVoter(this.id) && hasFullLog && this.mayLead && this.diskHealth !== 'stalled';
+    return this.tracker.isVoter(this.id) && hasFullLog && this.stateFaults.size === 0 && this.diskHealth !== 'stalled';
+  }
+
+  /** See RejoiningRules.isPassive. */
+  get isPassive(): boolean {
+    return this.rejoining?.isPassive === true;
   }
 
   /** An entry of this term is committed, so the commit index covers everything earlier leaders committed (paper §8). */
@@ -244,7 +259,7 @@ export class RaftState {
   /**
    * Whether `message` must wait until the pending writes are durable.
    *
-   * - A granted vote and an accepted entry must survive a crash. A refusal promises nothing.
+   * - A granted vote, the term of an abstention and an accepted entry must survive a crash. A refusal promises nothing.
    * - A vote request states where the log ends, and follows the candidate's vote for itself. If a crash undid either,
    *   the responses could elect a member that lacks committed entries.
    * - A leader's messages wait for its term, so that the term cannot be used twice.
@@ -255,7 +270,7 @@ export class RaftState {
     switch (message.type) {
       case MessageType.MsgAppResp:
       case MessageType.MsgVoteResp:
-        return !message.reject;
+        return !message.reject || isAbstention(message);
       case MessageType.MsgVote:
         return true;
       // A member whose proposal takes effect has followed a leader, and must remember that after a crash. A member with

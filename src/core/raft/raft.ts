@@ -17,8 +17,9 @@ import { onForwardedProposal, propose, proposeConfChange } from './proposals.ts'
 import { RaftState } from './raft-state.ts';
 import { onReadResponse, onReadRoundResponse, readIndexAlone, requestRead } from './reads.ts';
 import { autoLeave, reconfigure } from './reconfiguration.ts';
-import { hasCaughtUp, noticeLoss } from './rejoining.ts';
+import { admitsLeader, hasCaughtUp } from './rejoining.ts';
 import {
+  advanceCommit,
   countOwnAppend,
   onAppendResponse,
   onHeartbeatResponse,
@@ -38,9 +39,9 @@ import {
   type RaftOptions,
   type RaftStatus,
   type Ready,
-  type RejoiningRole,
   type Role,
   type SoftState,
+  type StateFault,
 } from './types.ts';
 
 /**
@@ -56,7 +57,7 @@ export class Raft {
   #offeredHardState: HardState;
   #offeredSoftState: SoftState;
   #sequence = 0;
-  /** The last index at the time this member caught up. It counts as rejoining until that index is durable. */
+  /** The index with which this member caught up. It counts as catching up until that index is durable. */
   #rejoinedIndex = 0;
 
   constructor(options: RaftOptions) {
@@ -83,18 +84,18 @@ export class Raft {
   }
 
   /** Stops this member from ever campaigning, because its state machine cannot be trusted. */
-  neverLead(): void {
-    this.#state.mayLead = false;
+  neverLead(reason: StateFault): void {
+    this.#state.stateFaults.add(reason);
   }
 
-  /** False once neverLead() has been called. */
-  get mayLead(): boolean {
-    return this.#state.mayLead;
+  /** The reasons that neverLead() was given. */
+  get stateFaults(): ReadonlySet<StateFault> {
+    return this.#state.stateFaults;
   }
 
   /** Whether the log holds a membership change that has not been applied. */
   get hasUnappliedChange(): boolean {
-    return this.#state.log.hasUnappliedChange();
+    return this.#state.log.unappliedChanges().length > 0;
   }
 
   setDiskHealth(health: DiskHealth): void {
@@ -102,21 +103,14 @@ export class Raft {
   }
 
   /** Whether this member has or may have lost its log, and has not yet durably caught up with a leader. */
-  get isRejoining(): boolean {
+  get isCatchingUp(): boolean {
     const { rejoining, newcomer, log } = this.#state;
     return rejoining !== undefined || newcomer !== undefined || log.durable < this.#rejoinedIndex;
   }
 
-  /** Whether the loss is certain, so that the rules of rejoining.ts apply. Implies `isRejoining`. */
+  /** Whether the loss is certain, so that the rules of rejoining.ts apply. Implies `isCatchingUp`. */
   get hasLostLog(): boolean {
     return this.#state.rejoining !== undefined;
-  }
-
-  /** Sets this member's role as its peers report it; see RaftOptions.onRollback. */
-  setRejoiningRole(role: RejoiningRole): void {
-    const state = this.#state;
-    state.rejoining?.setRole(role);
-    state.newcomer &&= { ...state.newcomer, ...role };
   }
 
   /** Unlike `leader`, this also turns false on a member that cannot campaign and so never forgets its last leader. */
@@ -132,7 +126,7 @@ export class Raft {
 
   /** Whether this member would currently accept messages from the leader of `term`. */
   mayFollow(term: number): boolean {
-    return term >= this.#state.term && this.#state.rejoining?.mayFollow(this.#state, term) !== false;
+    return term >= this.#state.term && this.#state.rejoining?.mayFollow(term) !== false;
   }
 
   /** Whether a leadership transfer is in progress. Proposals are dropped until it completes or times out. */
@@ -219,10 +213,7 @@ export class Raft {
     if (isLocalMessage(message.type)) return;
     if (isPeerResponse(message.type) && !state.tracker.isMember(message.from)) return;
     if (!this.#admitTerm(message)) return;
-    if (isFromLeader(message.type)) {
-      noticeLoss(state, message);
-      if (state.rejoining?.admits(state, message) === false) return;
-    }
+    if (isFromLeader(message.type) && !admitsLeader(state, message)) return;
     if (message.type === MessageType.MsgVote || message.type === MessageType.MsgPreVote) onVoteRequest(state, message);
     else if (state.role === 'leader') this.#stepLeader(message);
     else this.#stepFollower(message);
@@ -350,8 +341,12 @@ export class Raft {
 
   /** The state machine holds the effect of everything up to `index`. */
   applied(index: number): void {
-    this.#state.log.setApplied(index);
-    autoLeave(this.#state);
+    const state = this.#state;
+    const wasLimited = state.log.committedChange > state.log.applied;
+    state.log.setApplied(index);
+    // The entries after a configuration change have waited for the new quorum (commitLimit).
+    if (wasLimited && state.role === 'leader') advanceCommit(state);
+    autoLeave(state);
   }
 
   /** The log begins with a leader's snapshot that the state machine does not hold yet: see snapshotInstalled(). */
@@ -536,14 +531,15 @@ export class Raft {
       case MessageType.MsgApp:
         this.#follow(message);
         onAppend(state, message);
-        return this.#checkRejoined();
+        return this.#continueRejoining(message);
       case MessageType.MsgHeartbeat:
         this.#follow(message);
-        return onHeartbeat(state, message);
+        onHeartbeat(state, message);
+        return state.isPassive ? this.#continueRejoining(message) : undefined;
       case MessageType.MsgSnap:
         this.#follow(message);
         onSnapshot(state, message);
-        return this.#checkRejoined();
+        return this.#continueRejoining(message);
       case MessageType.MsgVoteResp:
       case MessageType.MsgPreVoteResp:
         return onVoteResponse(state, message);
@@ -565,14 +561,17 @@ export class Raft {
     }
   }
 
-  #checkRejoined(): void {
+  #continueRejoining(message: Message): void {
     const state = this.#state;
     const { rejoining, newcomer, log } = state;
-    if ((rejoining === undefined && newcomer === undefined) || !hasCaughtUp(state)) return;
+    if (rejoining === undefined && newcomer === undefined) return;
+    const rejoinEntry = rejoining?.noteLeaderMessage(state, message);
+    if (rejoinEntry !== undefined) this.propose([rejoinEntry]);
+    if (!(rejoining?.isComplete(state) ?? hasCaughtUp(state))) return;
     state.rejoining = undefined;
     state.newcomer = undefined;
-    this.#rejoinedIndex = log.lastIndex;
-    // The caller checks `isRejoining` when it applies entries.
+    this.#rejoinedIndex = rejoining?.isPassive === true ? log.committed : log.lastIndex;
+    // The caller checks `isCatchingUp` when it applies entries.
     log.syncBeforeApply();
     if (rejoining !== undefined) {
       state.logger.info('caught up after losing its log: this member votes again', { lastIndex: log.lastIndex });

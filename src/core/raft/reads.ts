@@ -6,10 +6,11 @@ import type { PendingRead } from './read-only.ts';
 import type { RaftState } from './raft-state.ts';
 import { NONE } from './types.ts';
 
-/** Starts a read for `from`. False if it is dropped: no leader is known, or too many reads wait. */
+/** Starts a read for `from`. False if it is dropped: no leader is known, this member is rejoining, or too many reads wait. */
 export function requestRead(state: RaftState, from: bigint, context: Uint8Array): boolean {
   if (state.role === 'leader') return readAsLeader(state, from, context);
-  if (state.leader === NONE) return false;
+  // The leader would count the request towards its quorum: see confirm().
+  if (state.leader === NONE || state.isPassive) return false;
   const message = newMessage(MessageType.MsgReadIndex, state.leader);
   message.from = from;
   message.entries = [{ type: EntryType.EntryNormal, term: 0, index: 0, data: context }];

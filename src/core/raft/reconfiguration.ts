@@ -4,7 +4,6 @@ import { LEAVE_JOINT, applyConfChange, encodeAnyConfChange, type AnyConfChange }
 import { confStateOf, isJoint } from './configuration.ts';
 import { proposeConfChange } from './proposals.ts';
 import type { RaftState } from './raft-state.ts';
-import { advanceCommit } from './replication.ts';
 import { serveConfirmedReads } from './reads.ts';
 import { depart } from './transfer.ts';
 import { NONE } from './types.ts';
@@ -24,9 +23,8 @@ function adjustLeadership(state: RaftState): void {
   if (tracker.isVoter(state.id)) state.departing = false;
   else depart(state);
   if (state.leadTransferee !== NONE && !tracker.isVoter(state.leadTransferee)) state.leadTransferee = NONE;
-  // A smaller quorum may commit more entries. New members are probed without waiting for the next proposal.
-  advanceCommit(state);
   serveConfirmedReads(state);
+  // New members are probed without waiting for the next proposal.
   state.appendsDue = true;
 }
 

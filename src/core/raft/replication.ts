@@ -7,6 +7,7 @@ import { payloadBytes } from './raft-log.ts';
 import type { RaftState } from './raft-state.ts';
 import { startRound, serveEarlyReads } from './reads.ts';
 import { sendTimeoutNow } from './transfer.ts';
+import { commitLimit, isInEveryQuorum } from './two-voters.ts';
 
 /** Queues the entries that followers lack and flow control permits. Entries added since the last Ready are batched. */
 export function sendDueAppends(state: RaftState): void {
@@ -97,8 +98,10 @@ export function advanceCommit(state: RaftState): boolean {
   const { log, tracker } = state;
   const index = tracker.quorumMatch();
   if (!Number.isFinite(index) || index <= log.committed || !log.holds(index, state.term)) return false;
-  state.uncommittedBytes -= payloadBytes(log.slice(log.committed + 1, index, Infinity));
-  log.commitTo(index);
+  const limit = commitLimit(state, index);
+  if (limit === log.committed) return false;
+  state.uncommittedBytes -= payloadBytes(log.slice(log.committed + 1, limit, Infinity));
+  log.commitTo(limit);
   state.appendsDue = true;
   serveEarlyReads(state);
   return true;
@@ -128,12 +131,18 @@ function onReject(state: RaftState, progress: Progress, message: Message): void 
   sendAppend(state, message.from, progress, true);
 }
 
+/** A rejoining member acknowledges only committed entries, and reports in `rejectHint` how many it has stored. */
+function acceptedIndex(state: RaftState, { index, rejectHint: stored }: Message): number {
+  return stored > index && stored <= state.log.lastIndex && isInEveryQuorum(state) ? stored : index;
+}
+
 function onAccept(state: RaftState, progress: Progress, message: Message): void {
-  const advanced = progress.update(message.index);
+  const index = acceptedIndex(state, message);
+  const advanced = progress.update(index);
   // A successful probe at the known match index advances nothing, but still ends probing.
-  if (!advanced && !(progress.state === 'probe' && message.index === progress.match)) return;
+  if (!advanced && !(progress.state === 'probe' && index === progress.match)) return;
   if (progress.state === 'probe') progress.becomeReplicate();
-  else if (progress.state === 'replicate') progress.inflights.freeTo(message.index);
+  else if (progress.state === 'replicate') progress.inflights.freeTo(index);
   else if (progress.match + 1 >= state.log.firstIndex) progress.becomeReplicate();
   advanceCommit(state);
   state.appendsDue = true;

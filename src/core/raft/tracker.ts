@@ -4,12 +4,15 @@ import { Inflights } from './inflights.ts';
 import { Progress } from './progress.ts';
 import { jointIndex, jointVote, type VoteResult } from './quorum.ts';
 
+/** `abstained`: refused only because the voter has lost its log. */
+export type Vote = 'granted' | 'refused' | 'abstained';
+
 /** The active configuration, the leader's progress for each member, and the votes of the current election. */
 export class Tracker {
   #configuration: Configuration;
   /** Exactly the members of the configuration. Meaningful on a leader; elsewhere it only says who is a member. */
   readonly progress = new Map<bigint, Progress>();
-  readonly #votes = new Map<bigint, boolean>();
+  readonly #votes = new Map<bigint, Vote>();
   readonly #inflightMessagesMax: number;
   readonly #inflightBytesMax: number;
 
@@ -82,10 +85,13 @@ export class Tracker {
     this.#votes.clear();
   }
 
-  /** Only a member's first response counts. */
-  recordVote(id: bigint, granted: boolean): VoteResult {
-    if (!this.#votes.has(id)) this.#votes.set(id, granted);
-    return this.#tally((voter) => this.#votes.get(voter));
+  /** Only a member's first response counts. A win also needs each of `required` to grant its vote or abstain. */
+  recordVote(id: bigint, vote: Vote, required: readonly bigint[]): VoteResult {
+    const votes = this.#votes;
+    if (!votes.has(id)) votes.set(id, vote);
+    if (required.some((voter) => votes.get(voter) === 'refused')) return 'lost';
+    const result = this.#tally((voter) => (votes.has(voter) ? votes.get(voter) === 'granted' : undefined));
+    return result === 'won' && !required.every((voter) => votes.has(voter)) ? 'pending' : result;
   }
 
   #tally(voteOf: (id: bigint) => boolean | undefined): VoteResult {

@@ -21,6 +21,9 @@ export const NONE = 0n;
 /** `slow`: does not accept a leadership transfer. `stalled`: does not campaign at all. */
 export type DiskHealth = 'healthy' | 'slow' | 'stalled';
 
+/** Why a member's state machine cannot be trusted. `lacks-data`: it lacks what the cluster was restored with. */
+export type StateFault = 'damaged' | 'lacks-data';
+
 /** A learner is a follower that no configuration counts as a voter. */
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
@@ -54,20 +57,11 @@ export interface InitialState {
   readonly awaitsSnapshot?: boolean | undefined;
 }
 
-/** A member's role in the current configuration, as its peers report it. Its own data is lost or outdated. */
-export type RejoiningRole = Pick<RejoiningOptions, 'isLearner' | 'otherOfTwo'>;
-
 /** A member that lost its log and comes back under its old id: see rejoining.ts. */
 export interface RejoiningOptions {
   /** False if no peer knows of an earlier run. The loss then becomes certain only if a leader counts on lost entries. */
   readonly isCertain: boolean;
-  readonly isLearner: boolean;
-  /** The other voter's ID, if the cluster has exactly two voters. */
-  readonly otherOfTwo: bigint | undefined;
-  /**
-   * The term in which a rollback was detected. The member follows no leader up to that term, because its disk may still
-   * hold entries and votes of those terms.
-   */
+  /** The term in which a rollback was detected, or in which a repair gave up the log. */
   readonly rollbackTerm?: number | undefined;
   /**
    * Set if the member gave up an intact log in `rollbackTerm`, and kept its term and vote: where that log ended. The member
@@ -110,9 +104,11 @@ export interface RaftOptions {
   readonly initial: InitialState;
   /** Set when this member has lost the log that it had under this id, or may have; see rejoining.ts. */
   readonly rejoining?: RejoiningOptions | undefined;
+  /** Returns the data of an entry that has no effect when applied, and that no run of any member has proposed before. */
+  readonly newRejoinEntry: () => Uint8Array;
   /**
-   * The leader of `term` has revealed that this member's disk was rolled back. The callback must record that durably before it
-   * returns, and the caller must later report the member's role with setRejoiningRole().
+   * The leader of `term` has revealed that this member's disk was rolled back. The callback must record that durably
+   * before it returns.
    */
   readonly onRollback?: ((term: number) => void) | undefined;
   readonly logger?: Logger | undefined;

@@ -12,7 +12,7 @@ import type { Logger } from '#core/ports/logger.ts';
 import type { RejoiningOptions } from '#core/raft/types.ts';
 import type { InitialMember } from '#server/raft/bootstrap.ts';
 import { DataLossCheck } from '#server/peers/data-loss-check.ts';
-import { newest, roleOf } from '#server/peers/known-members.ts';
+import { newest } from '#server/peers/known-members.ts';
 import type { PeerCalls, PeerMembers } from '#server/peers/peer-transport.ts';
 import { sleep } from '#server/sleep.ts';
 import type { InitialCluster } from './initial-members.ts';
@@ -60,11 +60,11 @@ export async function prepareJoin(
   const hasRun =
     self.id === memberId(sha1, self.peerURLs, initialCluster.token) ||
     responses.flatMap((each) => each.members).some(({ id, clientURLs }) => id === self.id && clientURLs.length > 0);
-  if (hasRun) return { ...found, rejoining: { isCertain: true, ...roleOf(self, responses) } };
+  if (hasRun) return { ...found, rejoining: { isCertain: true } };
   const check = new DataLossCheck({ memberId: self.id, calls: deps.calls, clock: deps.clock, joined: found });
   const isNew = await isConfirmedNew(check, found, deps);
   if (isNew === undefined) return prepareJoin(config, initialCluster, deps);
-  return { ...found, rejoining: { isCertain: !isNew, ...roleOf(self, [...responses, ...check.responses]) } };
+  return { ...found, rejoining: { isCertain: !isNew } };
 }
 
 /**

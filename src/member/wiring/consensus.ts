@@ -11,6 +11,7 @@ import { NO_PEERS } from '#server/peers/no-peers.ts';
 import type { PeerCalls, PeerTransport } from '#server/peers/peer-transport.ts';
 import { Proposals } from '#server/raft/proposals.ts';
 import { RaftNode } from '#server/raft/raft-node.ts';
+import { newRejoinEntry } from '#server/raft/rejoin-entry.ts';
 import { RequestIds } from '#server/raft/request-ids.ts';
 import type { AppliedState } from '#server/state/applied-state.ts';
 import { LACKING } from '../bootstrap/compared-data.ts';
@@ -44,16 +45,18 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
   const transport = network.transport({ id: memberId, clusterId, peerURLs });
   const calls = network.calls(clusterId);
   const requestIds = new RequestIds(memberId, clock.wallMs());
-  const raft = newRaft(config, state, newRandom(deps, state), logger, (term) => rejoining.recordRollback(term));
+  const raft = newRaft(config, state, newRandom(deps, state), logger, {
+    newRejoinEntry: () => newRejoinEntry(requestIds, clock),
+    onRollback: (term) => rejoining.recordRollback(term),
+  });
   const raftLogger = logger.child('raft');
-  const { directory, cluster, contacts } = state;
-  const rejoining = new RejoiningWatch(
-    { raft, transport, calls, directory, cluster, contacts, clock, logger: raftLogger },
-    state.rejoining,
+  const rejoining: RejoiningWatch = new RejoiningWatch(
+    { raft, directory: state.directory, logger: raftLogger },
+    state.rejoining !== undefined,
   );
   const leaderless = new LeaderlessLog({ raft, transport, clock, logger: raftLogger, electionMs: config.electionMs });
   if (state.markers.compared === 'lacking') {
-    raft.neverLead();
+    raft.neverLead('lacks-data');
     logger.error(LACKING, { member: memberId.toString(16) });
   }
   const onLogError = (error: Error): void => onFatal('failed to write the log', error);

@@ -314,7 +314,9 @@ export class LocalMember {
     if (node.isSoleVoter || this.state.markers.compared !== undefined) return;
     if (ifReadable(() => joinedByLog(directory, this.state.memberId)) === false) return;
     if (isKnownWhole(hardState.term === 0, cluster.version)) return directory.write('compared', 'whole');
-    void compareOnce(this.server, directory, this.#scope.signal, () => raft.neverLead()).catch(this.#deps.onUncaught);
+    void compareOnce(this.server, directory, this.#scope.signal, () => raft.neverLead('lacks-data')).catch(
+      this.#deps.onUncaught,
+    );
   }
 }
 

@@ -116,7 +116,6 @@ export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberSta
     peerAdmission: admission,
     streams,
     historyGuard: makeHistoryGuard(made, status),
-    onMessage: (message) => consensus.rejoining.heardFrom(message),
     onNote: (note) => integrity.receive(note, (to) => snapshotDispatch.supply(to)),
     conditions: () => integrity.peerConditions,
     wantedIndexMin: () => integrity.wantedIndexMin,

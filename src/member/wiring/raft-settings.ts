@@ -3,6 +3,7 @@ import type { SeededRandom } from '#core/base/random.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { RootLogger } from '#adapters/observability/logger.ts';
 import { Raft } from '#core/raft/raft.ts';
+import type { RaftOptions } from '#core/raft/types.ts';
 import type { CoreLimits } from '#server/core.ts';
 import type { BackgroundTaskOptions } from '#server/background/background-tasks.ts';
 import type { LogCompactorOptions } from '#server/raft/log-compactor.ts';
@@ -38,7 +39,7 @@ export function newRaft(
   state: MemberState,
   random: SeededRandom,
   logger: RootLogger,
-  onRollback: (term: number) => void,
+  callbacks: Pick<RaftOptions, 'newRejoinEntry' | 'onRollback'>,
 ): Raft {
   const { memberId, hardState, logStart, isRestored, rejoining, entries, applied, awaited } = state;
   return new Raft({
@@ -62,7 +63,7 @@ export function newRaft(
       awaitsSnapshot: awaited !== undefined || state.wantedIndexMin !== undefined,
     },
     rejoining,
-    onRollback,
+    ...callbacks,
     logger: logger.child('raft'),
   });
 }

@@ -11,7 +11,7 @@ const FIRST_LINE_AFTER = 5;
 const NEXT_LINE_AFTER = 30;
 
 export interface LeaderlessLogDeps {
-  readonly raft: Pick<Raft, 'awaitsSnapshot' | 'configuration' | 'hearsLeader' | 'id' | 'isRejoining' | 'term'>;
+  readonly raft: Pick<Raft, 'awaitsSnapshot' | 'configuration' | 'hearsLeader' | 'id' | 'isCatchingUp' | 'term'>;
   readonly transport: Pick<PeerTransport, 'peers' | 'problemWith'>;
   readonly electionMs: number;
   readonly clock: Clock;
@@ -56,7 +56,7 @@ export class LeaderlessLog {
     const { raft, transport } = this.#deps;
     const { configuration } = raft;
     if (raft.term === 0) return 'no leader has contacted it since it started without data';
-    if (raft.isRejoining) return 'it has not caught up, and waits for the other voters to elect a leader';
+    if (raft.isCatchingUp) return 'it has not caught up, and waits for the other voters to elect a leader';
     if (raft.awaitsSnapshot) return 'it cannot campaign while it installs a snapshot';
     if (!isVoter(configuration, raft.id)) return 'it is not a voter, and waits for the voters to elect a leader';
     const { voters } = configuration;

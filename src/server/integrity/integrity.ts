@@ -338,7 +338,7 @@ export class Integrity {
     if (this.#isDamaged) return;
     const { raft, onDamage, onFatal } = this.#deps;
     this.#isDamaged = true;
-    raft.neverLead();
+    raft.neverLead('damaged');
     try {
       record?.();
     } catch (error) {

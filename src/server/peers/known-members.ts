@@ -1,6 +1,5 @@
 /** Interprets the member lists that peers report. */
 import type { Member } from '#core/membership/member.ts';
-import type { RejoiningRole } from '#core/raft/types.ts';
 import type { PeerMembers } from './peer-transport.ts';
 
 export type KnownMembers = Pick<PeerMembers, 'members' | 'progress'>;
@@ -16,17 +15,4 @@ export function newest<T extends KnownMembers>(responses: readonly T[]): readonl
 
 export function votersAmong(members: readonly Member[]): readonly Member[] {
   return members.filter(({ isLearner }) => !isLearner);
-}
-
-/** The only voter other than `self` in the newest lists; undefined unless there is exactly one. */
-function otherOfTwo(self: bigint, responses: readonly KnownMembers[]): bigint | undefined {
-  const voters = newest(responses).flatMap(({ members }) => votersAmong(members));
-  const [other, ...more] = new Set(voters.map(({ id }) => id).filter((id) => id !== self));
-  return more.length === 0 ? other : undefined;
-}
-
-/** A member is a learner only if no list has it as a voter: a promotion is never undone. */
-export function roleOf(self: Member, responses: readonly KnownMembers[]): RejoiningRole {
-  const isPromoted = responses.some(({ members }) => votersAmong(members).some(({ id }) => id === self.id));
-  return { isLearner: self.isLearner && !isPromoted, otherOfTwo: otherOfTwo(self.id, responses) };
 }

@@ -60,8 +60,6 @@ export interface PeerServiceDeps {
   readonly peerAdmission?: PeerAdmission | undefined;
   readonly streams: StreamQueries;
   readonly historyGuard: Pick<HistoryGuard, 'admits' | 'dialedBy'>;
-  /** Called with each Raft message that the guard admits. */
-  readonly onMessage: (message: Message) => void;
   readonly onNote: (note: ReceivedNote) => void;
   /** The lowest index at which this member accepts a requested state; undefined if it needs none. */
   readonly wantedIndexMin: () => number | undefined;
@@ -93,11 +91,10 @@ export class PeerService implements PeerHandler {
   process(message: Message): void {
     // A MsgSnap is valid only together with its database: see receiveSnapshot().
     if (message.type === MessageType.MsgSnap) return;
-    const { server, peerAdmission, historyGuard, onMessage, onNote } = this.#deps;
+    const { server, peerAdmission, historyGuard, onNote } = this.#deps;
     if (!historyGuard.admits(message)) return;
     const note = decodeNote(message);
     if (note !== undefined) return isMembersNote(note) ? this.#deps.streams.receive(note, this) : onNote(note);
-    onMessage(message);
     if (peerAdmission === undefined) server.node.step(message);
     else peerAdmission.take(message);
   }

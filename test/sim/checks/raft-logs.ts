@@ -12,7 +12,7 @@ import {
   type Entry,
   type Message,
 } from '#core/gen/raftpb.ts';
-import { isFromLeader } from '#core/raft/messages.ts';
+import { isAbstention, isFromLeader } from '#core/raft/messages.ts';
 import type { Raft } from '#core/raft/raft.ts';
 import { BOOTSTRAP_TERM } from '#server/raft/bootstrap.ts';
 import type { ReferenceCluster } from '../model/reference-cluster.ts';
@@ -60,8 +60,10 @@ export class RaftLogs {
   readonly #votes = new Map<string, bigint>();
   /** The leader of each term. */
   readonly #leaders = new Map<number, bigint>();
-  /** For each vote of a member for itself, how often that member had lost data by then. */
-  readonly #lossesAtCandidacy = new Map<string, number>();
+  /** For each vote, how often the voter had lost data by then. */
+  readonly #lossesAtVote = new Map<string, number>();
+  /** `candidate/term` of each abstention. It counts as a vote only among two voters. */
+  readonly #abstentions = new Set<string>();
 
   constructor(cluster: ReferenceCluster) {
     this.#cluster = cluster;
@@ -218,13 +220,18 @@ export class RaftLogs {
     if (followed === undefined) return;
     const { raft, disk } = followed;
     const { type, reject, term, index, to, from } = message;
-    if (isFromLeader(type)) this.#leaders.set(term, from);
+    if (isFromLeader(type)) {
+      require((this.#leaders.get(term) ?? from) === from, 'two leaders', () =>
+        `${process.name} also leads term ${term}`);
+      this.#leaders.set(term, from);
+    }
     if (type === MessageType.MsgProp && term !== 0) {
       require(this.#leaders.get(term) === to, 'proposal misaddressed', () => {
         return `${process.name} sends a proposal of term ${term} to ${to}, which did not lead that term`;
       });
     }
     if (type === MessageType.MsgVote) this.#voted(process, from, term, from);
+    if (type === MessageType.MsgVoteResp && isAbstention(message)) this.#abstentions.add(`${to}/${term}`);
     if (type === MessageType.MsgVoteResp && !reject) {
       this.#voted(process, from, term, to);
       require(disk.hasVoted(term, to), 'vote not durable', () => `${process.name} votes for ${to} in term ${term}`);
@@ -236,21 +243,12 @@ export class RaftLogs {
     }
   }
 
-  /**
-   * A candidacy that got no vote, and was then lost with the disk, may be known to no member. It can never win, so a
-   * member that has caught up since may vote in that term.
-   */
-  #isForgottenCandidacy({ node, member }: SimProcess, voter: bigint, term: number): boolean {
+  /** A vote that was lost with the disk can elect no leader once the member has caught up, so it may vote again. */
+  #voted({ name, node, member }: SimProcess, voter: bigint, term: number, candidate: bigint): void {
     const key = `${voter}/${term}`;
-    const isLost = (this.#lossesAtCandidacy.get(key) ?? Infinity) < node.losses;
-    if (!isLost || this.#votes.get(key) !== voter || member?.raft.isRejoining !== false) return false;
-    return ![...this.#votes].some(([other, vote]) => other !== key && other.endsWith(`/${term}`) && vote === voter);
-  }
-
-  #voted(process: SimProcess, voter: bigint, term: number, candidate: bigint): void {
-    const { name, node } = process;
-    const known = this.#isForgottenCandidacy(process, voter, term) ? undefined : this.#votes.get(`${voter}/${term}`);
-    if (candidate === voter) this.#lossesAtCandidacy.set(`${voter}/${term}`, node.losses);
+    const isForgotten = (this.#lossesAtVote.get(key) ?? Infinity) < node.losses && member?.raft.hasLostLog === false;
+    const known = isForgotten ? undefined : this.#votes.get(key);
+    this.#lossesAtVote.set(key, node.losses);
     require(known === undefined || known === candidate, 'voted twice', () => {
       return `${name} votes for ${candidate} in term ${term}, and has voted for ${known}`;
     });
@@ -303,7 +301,8 @@ export class RaftLogs {
     const votesOf = (voters: readonly bigint[]): readonly bigint[] =>
       voters.filter((voter) => voter === id || this.#votes.get(`${voter}/${term}`) === id);
     const isElectedBy = (voters: readonly bigint[]): boolean =>
-      voters.includes(id) && 2 * votesOf(voters).length > voters.length;
+      voters.includes(id) &&
+      (2 * votesOf(voters).length > voters.length || (voters.length === 2 && this.#abstentions.has(`${id}/${term}`)));
     const voters = [...configuration.voters];
     require(isElectedBy(voters) || isElectedBy(this.#cluster.votersAt(applied)), 'elected without a quorum', () => {
       return `${name} leads in term ${term} with the votes of ${votesOf(voters).join()} of ${voters.join()}`;
@@ -344,18 +343,29 @@ export class RaftLogs {
     const last = this.#committed.length - 1;
     // §5.4.2: entries of earlier terms are committed only through an entry of the leader's own term.
     const isOwn = last < before || raft.role !== 'leader' || this.#committed[last] === raft.term;
-    require(isOwn || !byQuorum, 'committed by counting', () =>
+    require(isOwn || !byQuorum || this.#stopsAtChange(raft, last), 'committed by counting', () =>
       `${process.name} commits entry ${last} of term ${this.#committed[last]} in term ${raft.term}`);
+  }
+
+  /** Whether the leader has a quorum for an entry of its term, and has committed only up to the conf change at `index`. */
+  #stopsAtChange(raft: Raft, index: number): boolean {
+    if (this.#entries.get(`${index}/${this.#committed[index]}`)?.type !== EntryType.EntryConfChange) return false;
+    let own = index;
+    while (own < raft.lastIndex && raft.termAt(own) !== raft.term) own++;
+    const voters = this.#cluster.votersAt(index - 1);
+    return 2 * voters.filter((id) => this.#hasStored(id, own, raft.term)).length > voters.length;
+  }
+
+  #hasStored(id: bigint, index: number, term: number): boolean {
+    const disks = [this.#diskOfMember.get(id), ...(this.#lostDisks.get(id) ?? [])];
+    return disks.some((disk) => disk?.holds(index, term) === true);
   }
 
   /**
    * Accepts a quorum of any configuration that may have been in force. A conf change takes effect when it is applied.
    */
   #checkQuorum({ name }: SimProcess, { applied }: Followed, index: number, term: number): void {
-    const holds = (id: bigint): boolean =>
-      [this.#diskOfMember.get(id), ...(this.#lostDisks.get(id) ?? [])].some(
-        (disk) => disk?.holds(index, term) === true,
-      );
+    const holds = (id: bigint): boolean => this.#hasStored(id, index, term);
     const byQuorum = (at: number): boolean => {
       const voters = this.#cluster.votersAt(at);
       return 2 * voters.filter(holds).length > voters.length;

@@ -162,7 +162,7 @@ export class Damage {
     const member = node.serving?.member;
     if (member === undefined || (member.state.repairs.pending ?? member.state.repairs.rejoining) !== undefined)
       return false;
-    if (member.raft.isRejoining) return false;
+    if (member.raft.isCatchingUp) return false;
     const view = node.database.contentOf(node.disk.files, DATABASE_PATH)?.afterCrash().view();
     return view !== undefined && runToEnd(verifyTables(view)) === undefined && this.#examine(node).fault === undefined;
   }

@@ -63,7 +63,7 @@ export class Incidents {
     const { node, leader, term, match } = this.#unrevealed;
     const raft = node.process?.alive === true ? node.process.member?.raft : undefined;
     const hasItAgain = raft !== undefined && raft.durableIndex >= match && raft.termAt(raft.durableIndex) === term;
-    if (raft?.isRejoining === true) this.#world.marks.hit('rollbackRevealed');
+    if (raft?.isCatchingUp === true) this.#world.marks.hit('rollbackRevealed');
     else if (!hasItAgain) {
       if (leader.alive && leader.member?.raft.role === 'leader' && leader.member.raft.term === term) return;
       node.loseDisk(1);
@@ -105,7 +105,7 @@ export class Incidents {
     const world = this.#world;
     const old = node.serving?.member?.raft;
     // A copy of a sole voter elects itself, and no leader is left to remember anything.
-    if (old === undefined || old.isRejoining || old.awaitsSnapshot || old.configuration.voters.size < 2) return;
+    if (old === undefined || old.isCatchingUp || old.awaitsSnapshot || old.configuration.voters.size < 2) return;
     const copied = logOf(old);
     const restores = [node.disk.files.copy(), node.database.copy()];
     const { losses } = node;

@@ -324,7 +324,7 @@ export class SimNode {
   afterEvent(): void {
     const process = this.#process;
     if (process === undefined) return;
-    if (this.#isImpaired && this.serving?.member?.raft.isRejoining === false) {
+    if (this.#isImpaired && this.serving?.member?.raft.isCatchingUp === false) {
       this.#isImpaired = false;
       this.#host.marks.hit('logRejoined');
     }

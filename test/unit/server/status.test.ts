@@ -69,6 +69,7 @@ function memberIn(condition: Condition | 'normal'): { status: MemberStatus; vote
     id: 1n,
     electionTicks: 10,
     heartbeatTicks: 1,
+    newRejoinEntry: () => Uint8Array.of(1),
     random: new SeededRandom(1),
     preVote: true,
     checkQuorum: true,
@@ -84,11 +85,10 @@ function memberIn(condition: Condition | 'normal'): { status: MemberStatus; vote
       applied: 0,
       awaitsSnapshot: is('awaitsSnapshot', 'awaitsState'),
     },
-    rejoining: is('isNew', 'isRejoining')
-      ? { isCertain: is('isRejoining'), isLearner: false, otherOfTwo: undefined }
-      : undefined,
+    rejoining: is('isNew', 'isRejoining') ? { isCertain: is('isRejoining') } : undefined,
   });
-  if (is('lacksData', 'isDamaged')) raft.neverLead();
+  if (is('lacksData')) raft.neverLead('lacks-data');
+  if (is('isDamaged')) raft.neverLead('damaged');
   if (is('isStalled')) raft.setDiskHealth('stalled');
   const admission = is('isChecking', 'isUnconfirmed')
     ? new PeerAdmission({

@@ -176,7 +176,7 @@ export class DataDirectory {
 
   /** Withholds the member's vote. `discardedEnd`: the end of an intact log that the member gives up. */
   markRolledBack(rollbackTerm: number, discardedEnd?: LogPosition): void {
-    this.write('rejoining', { isCertain: true, isLearner: false, otherOfTwo: undefined, rollbackTerm, discardedEnd });
+    this.write('rejoining', { isCertain: true, rollbackTerm, discardedEnd });
   }
 
   /** Records an operator's choice of this history. Returns whether the member had stopped because of a conflict. */

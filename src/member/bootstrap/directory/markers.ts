@@ -68,28 +68,20 @@ export const MARKERS: MarkerTable = {
   },
 };
 
-const ROLE = /^(new )?(?:(learner)$|voter beside ([0-9a-f]+)$)?/;
 const ROLLED_BACK = /^rolled back in term (\d+)(?:, from entry (\d+) of term (\d+))?$/;
 
-function encodeRejoining({ isCertain, isLearner, otherOfTwo, rollbackTerm, discardedEnd }: RejoiningMark): string {
-  if (rollbackTerm !== undefined) {
-    const from = discardedEnd === undefined ? '' : `, from entry ${discardedEnd.index} of term ${discardedEnd.term}`;
-    return `rolled back in term ${rollbackTerm}${from}`;
-  }
-  const role = isLearner ? 'learner' : otherOfTwo === undefined ? 'voter' : `voter beside ${otherOfTwo.toString(16)}`;
-  return isCertain ? role : `new ${role}`;
+/** Every certain loss is written as a rollback, for which releases up to 0.4.0 ask the peers for the member's role. */
+function encodeRejoining({ isCertain, rollbackTerm = 0, discardedEnd }: RejoiningMark): string {
+  if (!isCertain) return 'new voter';
+  const from = discardedEnd === undefined ? '' : `, from entry ${discardedEnd.index} of term ${discardedEnd.term}`;
+  return `rolled back in term ${rollbackTerm}${from}`;
 }
 
-/** Unknown text means a voter that has lost its log, which grants no vote. Earlier releases stored a voter count. */
+/** Unknown text means a certain loss. Earlier releases stored a role or a voter count, which may be outdated. */
 function decodeRejoining(text: string): RejoiningMark {
-  const [, term, endIndex, endTerm] = ROLLED_BACK.exec(text) ?? [];
-  if (term !== undefined) {
-    const discardedEnd = endIndex === undefined ? undefined : { index: Number(endIndex), term: Number(endTerm) };
-    return { isCertain: true, isLearner: false, otherOfTwo: undefined, rollbackTerm: Number(term), discardedEnd };
-  }
-  const [, uncertain, learner, other] = ROLE.exec(text) ?? [];
-  const otherOfTwo = other === undefined ? undefined : BigInt(`0x${other}`);
-  return { isCertain: uncertain === undefined, isLearner: learner !== undefined, otherOfTwo };
+  const [, term = '0', endIndex, endTerm] = ROLLED_BACK.exec(text) ?? [];
+  const discardedEnd = endIndex === undefined ? undefined : { index: Number(endIndex), term: Number(endTerm) };
+  return { isCertain: !text.startsWith('new '), rollbackTerm: term === '0' ? undefined : Number(term), discardedEnd };
 }
 
 function decodeAutomaticRestore(text: string): MarkerValues['automaticRestore'] {

@@ -32,7 +32,7 @@ export function hasOnlyWalDamage({ pending, rejoining }: RepairRecord): boolean 
 /** Call once Raft and the flushes have stopped, and the WAL is closed. Leaves the repair to the next start if memory does not suffice. */
 export function rewriteWal(member: StoppedMember, raft: Raft): void {
   const { memberId: nodeID, clusterId: clusterID, directory, repairs, logLock: lock } = member;
-  if (!hasOnlyWalDamage(repairs) || raft.isRejoining || raft.awaitsSnapshot) return;
+  if (!hasOnlyWalDamage(repairs) || raft.isCatchingUp || raft.awaitsSnapshot) return;
   const start = flushedState(member.backend);
   if (start.index === 0 || raft.termAt(start.index) !== start.term || directory.storedSnapshot() !== undefined) return;
   const { term, vote, committed: commit } = raft.status();

@@ -10,6 +10,7 @@ const OPTIONS = {
   id: 1n,
   electionTicks: 10,
   heartbeatTicks: 1,
+  newRejoinEntry: () => Uint8Array.of(1),
   random: new SeededRandom(1),
   preVote: true,
   checkQuorum: true,

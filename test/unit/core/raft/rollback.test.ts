@@ -1,8 +1,9 @@
 /** A member whose disk was replaced by an older copy, while a leader remembers what it acknowledged. */
 import { describe, expect, test } from 'vitest';
 import { MessageType } from '#core/gen/raftpb.ts';
+import { isAbstention } from '#core/raft/messages.ts';
 import type { RejoiningOptions } from '#core/raft/types.ts';
-import { confState, emptyDisk, Member } from './support/member.ts';
+import { Member } from './support/member.ts';
 import { diskWithLog, entry, message, sent } from './support/small-cluster.ts';
 
 const { MsgApp, MsgAppResp, MsgHeartbeat, MsgVote, MsgVoteResp } = MessageType;
@@ -43,7 +44,7 @@ describe('a member detects that its disk was rolled back', () => {
     expect(accepted(member)).toEqual([]);
     expect(recorded).toEqual([leaderTerm]);
     // The replaced entries are not committed, and the leader is made to step down.
-    expect(member.raft).toMatchObject({ isRejoining: true, committed: 1, term: leaderTerm + 1 });
+    expect(member.raft).toMatchObject({ isCatchingUp: true, committed: 1, term: leaderTerm + 1 });
     member.raft.step(message(MsgVote, { from: 2n, term: 9, index: 9, logTerm: 8 }));
     member.settle();
     expect(sent(member, MsgVoteResp)).toMatchObject([{ reject: true }]);
@@ -59,41 +60,29 @@ test('a member that is only behind is not treated as rolled back', () => {
   expect([accepted(member), recorded, member.raft.committed]).toEqual([[3], [], 3]);
 });
 
-test("a rolled-back member that restarts acknowledges no append of the rollback's term, and rejoins with an entry of a later leader", () => {
-  const { member } = rolledBack(2, { isCertain: true, isLearner: false, otherOfTwo: undefined, rollbackTerm: 2 });
-  member.raft.step(message(MsgApp, { from: 1n, term: 2, index: 3, logTerm: 2 }));
-  expect([accepted(member), member.raft.isRejoining]).toEqual([[], true]);
-  member.raft.step(message(MsgVote, { from: 1n, term: 4, index: 3, logTerm: 2 }));
-  member.raft.step(message(MsgApp, { from: 1n, term: 4, index: 3, logTerm: 2, entries: [entry(4, 4)] }));
-  expect([accepted(member), member.raft.isRejoining]).toEqual([[4], false]);
+test('a rolled-back member that restarts does not acknowledge the uncommitted entries of its older log', () => {
+  const { member } = rolledBack(2, { isCertain: true, rollbackTerm: 2 });
+  member.raft.step(message(MsgApp, { from: 1n, term: 2, index: 3, logTerm: 2, commit: 1 }));
+  expect([accepted(member), member.raft.hasLostLog]).toEqual([[1], true]);
 });
 
-test.each([
-  ['the other of two voters gets', 1n, false],
-  ['one of three voters does not get', undefined, true],
-])(
-  'after a member discarded an intact log, %s its vote with a log shorter than the discarded one',
-  (_, otherOfTwo, reject) => {
-    const discardedEnd = { index: 9, term: 2 };
-    const { member } = rolledBack(2, { isCertain: true, isLearner: false, otherOfTwo, rollbackTerm: 2, discardedEnd });
-    member.raft.step(message(MsgVote, { from: 1n, term: 3, index: 5, logTerm: 2 }));
-    member.settle();
-    expect(sent(member, MsgVoteResp)).toMatchObject([{ reject }]);
-  },
-);
+const DISCARDED = { isCertain: true, rollbackTerm: 2, discardedEnd: { index: 9, term: 2 } };
 
 test.each([
-  ['ignores its own uncommitted entries', [1n, 3n], 2, false],
-  ['refuses a log that lacks an entry that it has committed', [1n, 3n], 0, true],
-  ['refuses a shorter log if it knows a third voter', [1n, 2n, 3n], 2, true],
-])('in a vote for the other of two voters, a rolled-back member %s', (_, voters, index, reject) => {
-  const disk = emptyDisk(confState(voters));
-  disk.entries = [entry(1, 1), entry(2, 2), entry(3, 2)];
-  disk.hardState = { term: 2, vote: 1n, commit: 1 };
-  const member = new Member(3n, disk, {
-    rejoining: { isCertain: true, isLearner: false, otherOfTwo: 1n, rollbackTerm: 2 },
-  });
-  for (const term of [3, 5]) member.raft.step(message(MsgVote, { from: 1n, term, index, logTerm: index }));
+  ['votes for a log as long as the discarded one', 9, { reject: false, abstains: false }],
+  ['abstains for a shorter log', 5, { reject: true, abstains: true }],
+  ['refuses a log that lacks an entry that it has committed', 0, { reject: true, abstains: false }],
+])('a member that discarded an intact log %s', (_, index, expected) => {
+  const { member } = rolledBack(2, DISCARDED);
+  member.raft.step(message(MsgVote, { from: 1n, term: 3, index, logTerm: 2 }));
   member.settle();
-  expect(sent(member, MsgVoteResp)).toMatchObject([{ reject: true }, { reject }]);
+  expect(sent(member).map((each) => ({ reject: each.reject, abstains: isAbstention(each) }))).toEqual([expected]);
+});
+
+test('a member that discarded an intact log loses its vote if a later leader reveals a rollback', () => {
+  const { member, recorded } = rolledBack(2, DISCARDED);
+  for (const term of [2, 4]) member.raft.step(message(MsgHeartbeat, { from: 1n, term, commit: 9 }));
+  member.raft.step(message(MsgVote, { from: 1n, term: 6, index: 9, logTerm: 2 }));
+  member.settle();
+  expect([recorded, sent(member, MsgVoteResp)]).toMatchObject([[4], [{ reject: true }]]);
 });

@@ -5,7 +5,7 @@ import { MARKERS, type MarkerName, type Markers } from '#member/bootstrap/direct
 import { writeFileAtomic } from '#adapters/storage/atomic-files.ts';
 import { MemoryFileSystem } from '../../../support/memory-file-system.ts';
 
-const VOTER = { isCertain: true, isLearner: false, otherOfTwo: undefined };
+const VOTER = { isCertain: true };
 const NO_REPAIRS = { detections: 0, recentMs: [], repairs: {} };
 
 function setUp(): { files: MemoryFileSystem; directory: DataDirectory } {
@@ -15,10 +15,8 @@ function setUp(): { files: MemoryFileSystem; directory: DataDirectory } {
 }
 
 test.each<[string, string, Markers]>([
-  ['rejoining', 'voter', { rejoining: VOTER }],
+  ['rejoining', 'rolled back in term 0', { rejoining: VOTER }],
   ['rejoining', 'new voter', { rejoining: { ...VOTER, isCertain: false } }],
-  ['rejoining', 'learner', { rejoining: { ...VOTER, isLearner: true } }],
-  ['rejoining', 'new voter beside abc', { rejoining: { ...VOTER, isCertain: false, otherOfTwo: 0xabcn } }],
   ['rejoining', 'rolled back in term 7', { rejoining: { ...VOTER, rollbackTerm: 7 } }],
   [
     'rejoining',
@@ -45,6 +43,11 @@ test.each<[string, string, Markers]>([
   if (file !== 'running') files.crash();
   expect(Buffer.from(files.bytesOf(`/data/member/${file}`)).toString()).toBe(text);
   expect(directory.readMarkers()).toEqual(markers);
+});
+
+test.each(['voter', 'learner', 'voter beside abc'])('the role %j that release 0.4.0 stored is ignored', (role) => {
+  expect(MARKERS.rejoining.decode(role, '')).toEqual({ isCertain: true });
+  expect(MARKERS.rejoining.decode(`new ${role}`, '')).toEqual({ isCertain: false });
 });
 
 test.each<[string, string, object]>([

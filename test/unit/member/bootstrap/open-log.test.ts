@@ -169,9 +169,9 @@ describe('joining a cluster', () => {
     const knows = (clientURLs: string[]) => () =>
       Promise.resolve({ clusterId: 77n, members: [member(5n, '', clientURLs), ...others] });
     for (const [responses, expected] of [
-      [[knows([]), knows([])], { isCertain: false, isLearner: false, otherOfTwo: undefined }],
-      [[knows(['http://a:2379']), knows([])], { isCertain: true, isLearner: false, otherOfTwo: undefined }],
-      [[knows([]), knows(['http://a:2379'])], { isCertain: true, isLearner: false, otherOfTwo: undefined }],
+      [[knows([]), knows([])], { isCertain: false }],
+      [[knows(['http://a:2379']), knows([])], { isCertain: true }],
+      [[knows([]), knows(['http://a:2379'])], { isCertain: true }],
     ] as const) {
       const left = [...responses, ...responses];
       const directory = new DataDirectory();
@@ -183,42 +183,6 @@ describe('joining a cluster', () => {
         expect(rejoiningOf(state)).toEqual(expected);
         await closeState(state);
       }
-    }
-  });
-
-  test('learns of a third voter from a later response if the first peer lists it as a learner', async () => {
-    const list = (isLearner: boolean) => () =>
-      Promise.resolve({
-        clusterId: 77n,
-        members: [member(5n, '', ['http://a:2379']), member(2n, 'b'), { ...member(3n, 'c'), isLearner }],
-      });
-    const left = [list(true), list(false)];
-    const state = await new DataDirectory().open(
-      JOINING,
-      respondingWith(() => (left.shift() ?? list(false))()),
-    );
-    expect(rejoiningOf(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo: undefined });
-    await closeState(state);
-  });
-
-  test('takes the number of voters from the peer with the highest applied index', async () => {
-    const list = (isLearner: boolean, appliedIndex: number) => () =>
-      Promise.resolve({
-        clusterId: 77n,
-        members: [member(5n, '', ['http://a:2379']), member(2n, 'b'), { ...member(3n, 'c'), isLearner }],
-        progress: { logTerm: 3, appliedIndex },
-      });
-    for (const [two, three, otherOfTwo] of [
-      [20, 10, 2n],
-      [10, 20, undefined],
-    ] as const) {
-      const left = [list(false, three), list(true, two)];
-      const state = await new DataDirectory().open(
-        JOINING,
-        respondingWith(() => (left.shift() ?? list(true, two))()),
-      );
-      expect(rejoiningOf(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo });
-      await closeState(state);
     }
   });
 
@@ -241,7 +205,7 @@ describe('joining a cluster', () => {
     const members = [{ ...member(bootstrapped.memberId, 'a'), peerURLs: ['http://a:2380'] }, ...others];
     const network = respondingWith(() => Promise.resolve({ clusterId: bootstrapped.clusterId, members }));
     const state = await new DataDirectory().open(JOINING, network);
-    expect(rejoiningOf(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo: undefined });
+    expect(rejoiningOf(state)).toEqual({ isCertain: true });
     await closeState(state);
   });
 

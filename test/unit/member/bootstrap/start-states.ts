@@ -89,7 +89,7 @@ const marked =
   (markers: Markers): Part =>
   ({ files }) =>
     new Directory(files, { dataDir: DATA_DIR }).writeMarkers(markers);
-const rejoining = marked({ rejoining: { isCertain: true, isLearner: false, otherOfTwo: undefined } });
+const rejoining = marked({ rejoining: { isCertain: true } });
 const peers = marked({ peers: { memberId: 1n, clusterId: 9n, members } });
 const repair = (which: 'pending' | 'rejoining', step?: 'replacing' | 'discarding-log'): Part =>
   marked({ repairs: { detections: 1, recentMs: [], repairs: {}, [which]: { file: 'database', fault: 'bad', step } } });

@@ -88,6 +88,7 @@ function expectUsable(state: MemberState, situation: Situation, label: string): 
     id: 1n,
     electionTicks: 10,
     heartbeatTicks: 1,
+    newRejoinEntry: () => Uint8Array.of(1),
     random: new SeededRandom(1),
     preVote: true,
     checkQuorum: true,

@@ -109,6 +109,7 @@ export class NodeRig {
       id,
       electionTicks: ELECTION_TICKS,
       heartbeatTicks: 1,
+      newRejoinEntry: () => Uint8Array.of(1),
       random: new SeededRandom(Number(id)),
       preVote,
       checkQuorum: true,

@@ -1,6 +1,7 @@
 /** One Raft member with an in-memory disk, state machine and outbox, all controlled by the test. */
 import { must } from '#core/base/assert.ts';
 import { SeededRandom, type Random } from '#core/base/random.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
 import { decodeAnyConfChange } from '#core/raft/conf-change.ts';
 import { Raft } from '#core/raft/raft.ts';
 import {
@@ -44,6 +45,8 @@ export function emptyDisk(conf: ConfState): Disk {
     checkpoint: { applied: 0, hash: 0, confState: conf },
   };
 }
+
+let rejoinEntries = 0;
 
 export class Member {
   readonly id: bigint;
@@ -156,6 +159,7 @@ export class Member {
       inflightMessagesMax: 64,
       inflightBytesMax: 0,
       uncommittedBytesMax: 0,
+      newRejoinEntry: () => utf8Encode(`rejoin ${++rejoinEntries}`),
       ...this.#tuning,
       random,
       id: this.id,
