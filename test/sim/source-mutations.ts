@@ -65,7 +65,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     'a follower truncates committed entries',
     {
       file: 'src/core/raft/following.ts',
-      before: 'if (index < log.committed) return accept(state, message.from, log.committed);',
+      before: 'if (index < log.committed) return accept(state, message, log.committed);',
       after: '',
     },
     {

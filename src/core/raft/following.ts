@@ -48,8 +48,9 @@ export function onHeartbeat(state: RaftState, message: Message): void {
   // the leader's term matches the leader's. Any other log is behind, and learns the commit index with the next entries.
   if (log.lastTerm === state.term) log.commitTo(message.commit);
   const response = newMessage(MessageType.MsgHeartbeatResp, message.from);
-  // The context confirms the leader's reads.
-  if (!state.isPassive) response.context = message.context;
+  // The context would confirm the leader's reads. etcd members and earlier releases ignore `reject` here.
+  if (state.isPassive) response.reject = true;
+  else response.context = message.context;
   state.send(response);
 }
 

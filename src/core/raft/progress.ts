@@ -20,6 +20,8 @@ export class Progress {
   pendingSnapshot = 0;
   /** Whether the member was heard from since the last quorum check. */
   recentActive = false;
+  /** Whether its last heartbeat response said that it is rejoining, and the leader cannot count it. */
+  isPassive = false;
   /** Set while a probe is in flight or the inflight window is full. An append or heartbeat response clears it. */
   flowPaused = false;
   /** The highest commit index sent in a MsgApp that the member can act on. */
@@ -45,6 +47,7 @@ export class Progress {
     this.match = 0;
     this.next = lastIndex + 1;
     this.recentActive = false;
+    this.isPassive = false;
     this.sentCommit = 0;
     this.awaited = 0;
     this.commitRound = 0;

@@ -159,6 +159,7 @@ export function onHeartbeatResponse(state: RaftState, message: Message): void {
   const progress = state.tracker.progress.get(message.from);
   if (progress === undefined) return;
   progress.recentActive = true;
+  progress.isPassive = message.reject && !isInEveryQuorum(state);
   progress.flowPaused = false;
   if (progress.match < state.log.lastIndex || progress.state === 'probe') {
     sendAppend(state, message.from, progress, true);

@@ -76,7 +76,8 @@ export class Tracker {
 
   /** Whether a quorum was heard from since the last call; starts the next period. `self` always counts. */
   takeQuorumActive(self: bigint): boolean {
-    const active = this.#tally((id) => id === self || this.progress.get(id)?.recentActive === true) === 'won';
+    const counts = (progress: Progress | undefined): boolean => progress?.recentActive === true && !progress.isPassive;
+    const active = this.#tally((id) => id === self || counts(this.progress.get(id))) === 'won';
     for (const progress of this.progress.values()) progress.recentActive = false;
     return active;
   }

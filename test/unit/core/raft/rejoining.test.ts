@@ -82,6 +82,19 @@ describe('a member that lost its log', () => {
     expect(member.raft.hasLostLog).toBe(true);
   });
 
+  test('does not keep a leader in office that cannot commit', () => {
+    const cluster = new SmallCluster(3, { checkQuorum: true });
+    cluster.members[2] = memberWithoutLog(confState([1n, 2n, 3n]));
+    cluster.cutOff.add(3n);
+    const { raft } = cluster.elect(1);
+    cluster.cutOff.add(2n).delete(3n);
+    for (let tick = 0; tick < 20; tick++) {
+      raft.tick();
+      cluster.settle();
+    }
+    expect([raft.role, raft.term]).toEqual(['follower', 1]);
+  });
+
   test.each([
     ['one of two voters', confState([1n, 3n]), [2n, 4n, 5n]],
     ['the learner of a sole voter', confState([1n], { learners: [3n] }), [2n, 4n, 5n]],
