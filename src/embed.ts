@@ -1,4 +1,5 @@
 /** Starts a complete server in this process. The command, the package's startServer() and tests use it. */
+import { randomBytes } from 'node:crypto';
 import { ETCD_COMPAT_VERSION } from '#adapters/config/version.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { openBackup, type OpenedBackup } from '#member/wiring/backup.ts';
@@ -247,7 +248,7 @@ function collectMemberMetrics(
 ): void {
   const labels = { featureGates, etcdVersion: ETCD_COMPAT_VERSION, nodeVersion: process.version };
   collectServerMetrics(registry, metrics, member, labels);
-  collectIntegrityMetrics(registry, member.integrity, member.state.repairs);
+  collectIntegrityMetrics(registry, member.integrity, member.state.repairs, member.raft);
 }
 
 /** Loads the backup code only for a server that uses a backup. */
@@ -333,5 +334,6 @@ function nodePlatform(): Platform {
     importDatabase: importInThread,
     volume: volumeSpace,
     memoryBytes: memoryLimitBytes(),
+    nonce: () => randomBytes(8).readBigUInt64BE(),
   };
 }

@@ -64,6 +64,7 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
       'quorate_data_unreadable',
       'quorate_digest_mismatches_total',
       'quorate_inherited_differences',
+      'quorate_rejoining',
       'quorate_repair*',
       'quorate_scrub_*',
     ],

@@ -80,6 +80,8 @@ export interface Platform extends LockPlatform {
   readonly openStorageWorker?: ((backend: StoredBackend, logger: Logger) => StorageWorker | undefined) | undefined;
   /** The memory that the process may use. Default: unlimited. */
   readonly memoryBytes?: number | undefined;
+  /** Returns 64 random bits. Default, for deterministic tests: only the clock distinguishes the runs of a member. */
+  readonly nonce?: (() => bigint) | undefined;
   /** For tests with few clients: see WriteAdmissionDeps. */
   readonly writeWindowBytes?: number | undefined;
   /** Default: the files are neither scrubbed nor repaired. */

@@ -11,7 +11,7 @@ import { NO_PEERS } from '#server/peers/no-peers.ts';
 import type { PeerCalls, PeerTransport } from '#server/peers/peer-transport.ts';
 import { Proposals } from '#server/raft/proposals.ts';
 import { RaftNode } from '#server/raft/raft-node.ts';
-import { newRejoinEntry } from '#server/raft/rejoin-entry.ts';
+import { encodeRejoinEntry } from '#server/raft/rejoin-entry.ts';
 import { RequestIds } from '#server/raft/request-ids.ts';
 import type { AppliedState } from '#server/state/applied-state.ts';
 import { LACKING } from '../bootstrap/compared-data.ts';
@@ -46,7 +46,7 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
   const calls = network.calls(clusterId);
   const requestIds = new RequestIds(memberId, clock.wallMs());
   const raft = newRaft(config, state, newRandom(deps, state), logger, {
-    newRejoinEntry: () => newRejoinEntry(requestIds, clock),
+    newRejoinEntry: () => encodeRejoinEntry(requestIds.next(), platform.nonce?.() ?? 0n),
     onRollback: (term) => rejoining.recordRollback(term),
   });
   const raftLogger = logger.child('raft');

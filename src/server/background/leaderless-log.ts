@@ -1,9 +1,13 @@
-/** Logs why a member has heard from no leader for a while. Raft itself is silent on a member that cannot campaign. */
+/**
+ * Logs why a member has heard from no leader for a while, or is still rejoining. Raft itself is silent on a member that
+ * cannot campaign.
+ */
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { isVoter } from '#core/raft/configuration.ts';
 import { quorumSize } from '#core/raft/quorum.ts';
 import type { Raft } from '#core/raft/raft.ts';
+import { REJOINING_ADVICE, REJOINING_WAIT } from '#core/raft/rejoining-advice.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 
 /** In election timeouts. An ordinary election is over before the first line. */
@@ -11,7 +15,10 @@ const FIRST_LINE_AFTER = 5;
 const NEXT_LINE_AFTER = 30;
 
 export interface LeaderlessLogDeps {
-  readonly raft: Pick<Raft, 'awaitsSnapshot' | 'configuration' | 'hearsLeader' | 'id' | 'isCatchingUp' | 'term'>;
+  readonly raft: Pick<
+    Raft,
+    'awaitsSnapshot' | 'configuration' | 'hasLostLog' | 'hearsLeader' | 'id' | 'isCatchingUp' | 'term'
+  >;
   readonly transport: Pick<PeerTransport, 'peers' | 'problemWith'>;
   readonly electionMs: number;
   readonly clock: Clock;
@@ -20,7 +27,7 @@ export interface LeaderlessLogDeps {
 
 export class LeaderlessLog {
   readonly #deps: LeaderlessLogDeps;
-  /** Consecutive checks, one per election timeout, that found no leader. */
+  /** Consecutive checks, one per election timeout, that found no leader or a rejoining member. */
   #checks = 0;
   #cancel: (() => void) | undefined;
 
@@ -31,7 +38,7 @@ export class LeaderlessLog {
   start(): void {
     const { raft, clock, electionMs } = this.#deps;
     this.#cancel = clock.after(electionMs, () => {
-      this.#checks = raft.hearsLeader ? 0 : this.#checks + 1;
+      this.#checks = raft.hearsLeader && !raft.hasLostLog ? 0 : this.#checks + 1;
       if (this.#checks % NEXT_LINE_AFTER === FIRST_LINE_AFTER) this.#log();
       this.start();
     });
@@ -44,8 +51,9 @@ export class LeaderlessLog {
   #log(): void {
     const { raft, transport, electionMs, logger } = this.#deps;
     const peers = transport.peers().map((id) => [id.toString(16), transport.problemWith(id) ?? 'connected'] as const);
-    logger.warn('this member hears from no leader', {
+    logger.warn(raft.hearsLeader ? 'this member is still rejoining' : 'this member hears from no leader', {
       reason: this.#reason(),
+      ...(raft.hasLostLog && { hint: `unless it is receiving data, ${REJOINING_ADVICE}` }),
       peers: Object.fromEntries(peers),
       term: raft.term,
       seconds: (this.#checks * electionMs) / 1000,
@@ -55,6 +63,7 @@ export class LeaderlessLog {
   #reason(): string {
     const { raft, transport } = this.#deps;
     const { configuration } = raft;
+    if (raft.hasLostLog) return `it has lost its log: ${REJOINING_WAIT}`;
     if (raft.term === 0) return 'no leader has contacted it since it started without data';
     if (raft.isCatchingUp) return 'it has not caught up, and waits for the other voters to elect a leader';
     if (raft.awaitsSnapshot) return 'it cannot campaign while it installs a snapshot';

@@ -70,7 +70,7 @@ export class DataLossCheck {
     if (!isComplete) this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MS_MAX);
     const silent = [...others.keys()].filter((id) => !responses.has(id));
     for (const [id, response] of this.#deps.streams?.poll(silent) ?? []) responses.set(id, response);
-    return this.#conclusion(responses);
+    return this.conclude(responses);
   }
 
   async #queryAll(others: ReadonlyMap<bigint, readonly string[]>, responses: Map<bigint, KnownMembers>): Promise<void> {
@@ -89,7 +89,8 @@ export class DataLossCheck {
     await Promise.all([...newer].map(([id, urls]) => query(id, urls)));
   }
 
-  #conclusion(responses: ReadonlyMap<bigint, KnownMembers>): Finding {
+  /** Decides on the responses of one poll, without any I/O. */
+  conclude(responses: ReadonlyMap<bigint, KnownMembers>): Finding {
     const { memberId, joined } = this.#deps;
     const all = [...responses.values()];
     this.responses = all;

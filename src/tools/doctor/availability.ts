@@ -1,7 +1,16 @@
 /** Checks of which members serve, and of how many more may fail. */
 import { humanDuration } from '#core/base/human-duration.ts';
+import { REJOINING_ADVICE, REJOINING_WAIT } from '#core/raft/rejoining-advice.ts';
 import { isStalled } from './disk.ts';
-import { CATCH_UP_MS, isLinkedTo, known, type ClusterFacts, type MemberFacts, type StrayEndpoint } from './facts.ts';
+import {
+  CATCH_UP_MS,
+  isLinkedTo,
+  known,
+  metric,
+  type ClusterFacts,
+  type MemberFacts,
+  type StrayEndpoint,
+} from './facts.ts';
 import {
   about,
   ADD_METRICS,
@@ -19,7 +28,7 @@ import {
 /** Without a quorum, no member can be removed or replaced. */
 const RESTORE_QUORUM =
   'start or reconnect the missing voters; if they are lost, see "Quorum loss" in docs/operations.md. ' +
-  'A backup may be newer than the survivors: compare them with `quorate inspect DIR --backup URL`';
+  'A learner or a backup may be newer than the surviving voters: compare them with `quorate inspect DIR --backup URL`';
 
 const BRING_BACK = 'bring the others back before you restart any member';
 
@@ -81,6 +90,12 @@ function strayFinding({ kind, reason }: StrayEndpoint, hasMembers: boolean): Fin
 function memberFinding(facts: ClusterFacts, member: MemberFacts): Findings {
   const { id, hasStarted, isLearner, ports, deadUrls } = member;
   if (!hasStarted) return warning('was added, but has not started', `start it, or run \`etcdctl member remove ${id}\``);
+  const scrape = known(member.scrape);
+  if (scrape !== undefined && metric(scrape, 'quorate_rejoining') > 0) {
+    const next =
+      votersIn(facts, 'serving').length > 0 ? 'wait until it has caught up, and check its peer port' : REJOINING_ADVICE;
+    return warning(`has lost its log, and does not vote yet: ${REJOINING_WAIT}`, next);
+  }
   const dead = deadUrls.map(({ reason }) => reason).join('; ') || 'it advertises no usable client URL';
   switch (conditionOf(facts, member)) {
     case 'not-serving':

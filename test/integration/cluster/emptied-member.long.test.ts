@@ -71,6 +71,9 @@ describe('a member that lost its disk', () => {
     // Neither serves before there is a quorum that has the write.
     const starts = [behind.server.restart(), until('a start', () => lost.server.restart(EXISTING).then(() => true))];
     await expect(valueOn(behind, false)).rejects.toThrow();
+    await expect
+      .poll(() => lost.server.logTail(Infinity), { timeout: 30_000 })
+      .toMatch(/a quorum of the other voters must commit.*quorate recover/);
     await ahead.server.restart();
     await Promise.all(starts);
     // A client whose connection was refused backs off before it retries.

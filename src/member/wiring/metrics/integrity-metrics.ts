@@ -1,9 +1,15 @@
 /** Metrics of the detection and repair of damaged data. A repair restarts the member, so its counters are stored on disk. */
 import { REPAIR_SOURCES, type RepairRecord } from '../../bootstrap/repair/repair-record.ts';
 import type { MetricRegistry } from '#adapters/observability/metric-registry.ts';
+import type { Raft } from '#core/raft/raft.ts';
 import type { Integrity } from '#server/integrity/integrity.ts';
 
-export function collectIntegrityMetrics(registry: MetricRegistry, integrity: Integrity, record: RepairRecord): void {
+export function collectIntegrityMetrics(
+  registry: MetricRegistry,
+  integrity: Integrity,
+  record: RepairRecord,
+  raft: Pick<Raft, 'hasLostLog'>,
+): void {
   const { scrubber, divergence, agreement } = integrity;
   registry
     .counter(
@@ -17,6 +23,9 @@ export function collectIntegrityMetrics(registry: MetricRegistry, integrity: Int
   registry
     .gauge('quorate_data_unreadable', 'Whether the last scrub failed to read the database or the WAL.')
     .collect(() => (integrity.isUnreadable ? 1 : 0));
+  registry
+    .gauge('quorate_rejoining', 'Whether this member has lost its log and has not caught up.')
+    .collect(() => (raft.hasLostLog ? 1 : 0));
   const repairs = registry.counters('quorate_repairs_total', 'Completed repairs of this data directory.', ['source']);
   for (const source of REPAIR_SOURCES) repairs.with(source).collect(() => record.history.repairs[source] ?? 0);
   registry.counter('quorate_scrub_passes_total', 'Scrubs that found no damage.').collect(() => scrubber.passes);

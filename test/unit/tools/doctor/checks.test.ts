@@ -260,6 +260,14 @@ describe('members that are down', () => {
     expect(examine({ c: DOWN, all: survivor }, {}, ['members']).problems).toContain('unknown repair [c] not reached');
   });
 
+  test('keep a member without its log waiting, which gets the advice to recover only if no voter serves', () => {
+    const c = { ports: [], series: { quorate_rejoining: 1 } };
+    const advice = /quorate recover DIR.*learners/;
+    expect(reportText(examine({ c, a: DOWN, b: DOWN }).report)).toMatch(advice);
+    expect(reportText(examine({ c }).report)).toContain('has lost its log');
+    expect(reportText(examine({ c }).report)).not.toMatch(advice);
+  });
+
   test('get no advice that needs a quorum if the quorum is lost', () => {
     const ports = member('a').ports.map((port) => ({ ...port, readError: 'no leader' }));
     const { report } = examine({ a: { ports, series: { [link('b')]: 0, [link('c')]: 0 } }, all: DOWN });
