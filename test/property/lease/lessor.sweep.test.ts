@@ -8,8 +8,9 @@ import { SeededRandom } from '#core/base/random.ts';
 import { PROMOTED_EXPIRIES_PER_SECOND } from '#core/lease/expiry-plan.ts';
 import { leaseTableKey } from '#core/lease/lease-table.ts';
 import { Lessor } from '#core/lease/lessor.ts';
+import { sampleSize } from '../../support/test-length.ts';
 
-const SEEDS = 3000;
+const SEEDS = sampleSize(3000);
 const STEPS = 60;
 const REVOKE_RETRY_MS = 7000;
 const TTL_SECONDS_MIN = 2;
@@ -217,7 +218,7 @@ describe('Lessor', () => {
   });
 
   it('spreads out expiries after a leader change: never early, in order, and within the per-second limit', () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (let seed = 0; seed < sampleSize(20); seed++) {
       const random = new SeededRandom(seed);
       const run = new Run(seed);
       const ttls = new Map<bigint, number>();
