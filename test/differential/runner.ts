@@ -1,5 +1,6 @@
 import { messageType, methodShape } from '../support/proto-codec.ts';
 import { show } from '../support/stream-inbox.ts';
+import { WAIT_MS } from '../support/until.ts';
 import type { NormalisedResponse } from './normalise.ts';
 import {
   type JsonMessage,
@@ -48,7 +49,6 @@ interface OpenWatch {
 
 /** The stream of the observer, a watch on all keys of the first side. */
 const OBSERVER = -1;
-const WAIT_MS = 10_000;
 /** Longer than etcd takes to sync an unsynced watcher. */
 const CATCH_UP_MS = 250;
 /** Longer than either server takes to flush buffered writes to its database. */

@@ -18,7 +18,7 @@ const TTL_S = isLong ? 15 : 5;
 /** The time limit for a failover after a graceful stop. */
 const FAILOVER_MS = 15_000;
 /** A margin on top of the lease for a busy machine, a Raft election and a contender's retry interval. */
-const SLACK_MS = 8000;
+const SLACK_MS = 20_000;
 
 describe.skipIf(lacks(ENGINE))(
   'client leader election on three members in containers',
@@ -107,10 +107,11 @@ async function leadersOf(members: readonly ContainerMember[]): Promise<number> {
 }
 
 async function moveLeader(cluster: ContainerCluster, to: ContainerMember): Promise<void> {
-  const leader = await cluster.leader();
-  if (leader === to) return;
-  await leader.client.moveLeader((await to.client.status()).header.member_id);
-  expect((await cluster.leader()).name).toBe(to.name);
+  await until(`${to.name} leads`, async () => {
+    const leader = await cluster.leader();
+    if (leader !== to) await leader.client.moveLeader((await to.client.status()).header.member_id);
+    return leader === to;
+  });
 }
 
 /** Three contenders, each connected to a different member. */

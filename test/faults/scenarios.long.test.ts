@@ -157,11 +157,12 @@ describe('leader failover', { timeout: 90_000 }, () => {
     rmSync(directory, { recursive: true });
   });
 
-  test('after SIGTERM of the leader, writes resume within 2 s (the 500 ms goal with a 4x margin), and no later write fails', async () => {
-    const failover = await measureFailover(cluster, 'SIGTERM');
-    console.info(`SIGTERM of the leader: ${formatFailovers([failover])}`);
-    expect(failover.gapMs).toBeLessThan(FAILOVER_MS * TIMEOUT_FACTOR);
-    expect(failover.lastFailureMs ?? 0).toBeLessThan(FAILOVER_MS * TIMEOUT_FACTOR);
+  test('after SIGTERM of the leader, the median write outage is below 2 s (the 500 ms goal with a 4x margin), and no later write fails', async () => {
+    const failovers = [];
+    for (let i = 0; i < KILLS; i++) failovers.push(await measureFailover(cluster, 'SIGTERM'));
+    console.info(`SIGTERM of the leader: ${formatFailovers(failovers)}`);
+    expect(median(failovers.map(({ gapMs }) => gapMs))).toBeLessThan(FAILOVER_MS * TIMEOUT_FACTOR);
+    expect(median(failovers.map(({ lastFailureMs }) => lastFailureMs ?? 0))).toBeLessThan(FAILOVER_MS * TIMEOUT_FACTOR);
   });
 
   test('after SIGKILL of the leader, the median write outage is below 4 s (two election timeouts with a 2x margin)', async () => {

@@ -5,7 +5,6 @@ import { Link, type LinkOptions } from '../support/network/link.ts';
 import { RawClient } from '../support/raw-client.ts';
 import type { ServerKind } from '../support/server-process.ts';
 import { type ClusterMember, TestCluster } from '../support/test-cluster.ts';
-import { until } from '../support/until.ts';
 
 /** Long enough for a busy machine. The servers' own timeouts still apply. */
 export const WAIT_MS = 60_000;
@@ -63,11 +62,7 @@ export class ProductionCluster {
   }
 
   async moveLeader(to: ClusterMember): Promise<void> {
-    await until(`${to.name} leads`, async () => {
-      const leader = await this.leader();
-      if (leader !== to) await leader.client.moveLeader(to.id);
-      return leader === to;
-    });
+    await this.members.moveLeader(to);
   }
 
   /** A client with its own connection, and no latency to the member. */

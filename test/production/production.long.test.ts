@@ -162,10 +162,10 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
       const { client, link } = await overLink({});
       const { stream } = await openWatch(client, { key: 'quiet' });
       // Until both sides have acknowledged all data, the kernel shows no keepalive timer.
-      await sleep(500);
+      await until('a keepalive timer', () => link.unprobed(240_000).length === 0);
       expect(link.forgetIdle(240_000)).toBe(0);
       await (await atFollower()).put({ key: 'quiet', value: 'v' });
-      expect(await takeEvents(stream, 1, 10_000)).toHaveLength(1);
+      expect(await takeEvents(stream, 1)).toHaveLength(1);
       expect(link.forgetIdle(0)).toBe(1);
     });
 

@@ -46,9 +46,7 @@ export class ClusterSession {
   }
 
   async moveLeaderTo(name: string): Promise<void> {
-    const leader = await this.cluster.leader();
-    if (leader.name !== name) await leader.client.moveLeader(this.member(name).id);
-    if ((await this.cluster.leader()).name !== name) throw new Error(`${name} does not lead`);
+    await this.cluster.moveLeader(this.member(name));
   }
 
   async join(peerUrl: string): Promise<ClusterMember> {

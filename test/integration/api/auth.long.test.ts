@@ -88,7 +88,7 @@ describe('a single member with authentication enabled', () => {
 
   test('expires leases that a user granted', async () => {
     const { options } = await loginAt({ client }, 'user', 'secret');
-    const { ID } = await client.leaseGrant({ TTL: 2 }, options);
+    const { ID } = await client.leaseGrant({ TTL: 4 }, options);
     await client.put({ key: 'own/leased', lease: ID }, options);
     const count = async (): Promise<bigint> => (await client.range({ key: 'own/leased' }, options)).count;
     await expect.poll(count, { timeout: 20_000, interval: 200 }).toBe(0n);
@@ -269,9 +269,7 @@ describe.skipIf(lacks(ETCD))('authentication in a mixed cluster with etcd', () =
     for (const leader of [etcd, ours]) {
       const root = await knownToken(cluster.members, loginAt(ours, 'root', 'toor'));
       cluster.useToken(root);
-      const now = await cluster.leader();
-      if (now !== leader) await now.client.moveLeader(leader.id);
-      expect(await cluster.leader()).toBe(leader);
+      await cluster.moveLeader(leader);
       for (const member of [etcd, ours]) {
         for (const name of ['user', 'by-quorate']) {
           await expectUser(cluster.members, await knownToken(cluster.members, loginAt(member, name, 'secret')));
@@ -288,7 +286,7 @@ describe.skipIf(lacks(ETCD))('authentication in a mixed cluster with etcd', () =
     // Leases expire with authentication enabled, under either leader.
     const token = await knownToken(cluster.members, loginAt(ours, 'user', 'secret'));
     const options = { metadata: { token } };
-    const { ID } = await etcd.client.leaseGrant({ TTL: 2 }, options);
+    const { ID } = await etcd.client.leaseGrant({ TTL: 4 }, options);
     await etcd.client.put({ key: 'own/leased', lease: ID }, options);
     for (const { client } of [etcd, ours]) {
       const count = async (): Promise<bigint> => (await client.range({ key: 'own/leased' }, options)).count;

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { etcdctl, parseEndpointStatus, RunningTool, type ToolOptions } from '../../support/etcdctl.ts';
+import { sample } from '../../support/metrics.ts';
 import { ETCD, lacks } from '../../support/needs.ts';
 import { etcdIsAtLeast } from '../../support/real-etcd.ts';
 import { Target } from '../../support/target.ts';
@@ -150,9 +151,11 @@ describe.skipIf(lacks(ETCD))('etcdctl', () => {
   });
 
   same('watch', ['PUT', 'DELETE', 'w/b'], async (session) => {
+    const watchers = (): Promise<number> => sample(session.endpoint, 'etcd_debugging_mvcc_watcher_total');
+    await expect.poll(watchers).toBe(0);
     const live = new RunningTool(session.endpoint, ['watch', 'w/', '--prefix', '--prev-kv']);
     const json = new RunningTool(session.endpoint, ['watch', 'w/a', '-w', 'json']);
-    await new Promise((resolve) => setTimeout(resolve, 500));
+    await expect.poll(watchers).toBe(2);
     await session.run(['put', 'w/a', '1']);
     await session.run(['put', 'w/a', '2']);
     await session.run(['put', 'w/b', '3']);

@@ -171,10 +171,11 @@ test('a sorted range with limit 1 reports the memory it holds: all values on the
 
   const there = must(begin(query), 'read');
   await there.next();
+  await expect.poll(() => there.heldBytes).toBeGreaterThan(bytes / 10);
+  // Time in which a thread without a limit would read the rest.
   await new Promise((resolve) => setTimeout(resolve, 300));
   const heldThere = there.heldBytes;
   expect(await finish(there)).toEqual(expected(query));
-  expect(heldThere).toBeGreaterThan(bytes / 10);
   expect(heldThere).toBeLessThan(bytes * 0.7);
 });
 

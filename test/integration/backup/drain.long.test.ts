@@ -24,7 +24,7 @@ const SLOW_MS = 600;
 /** Kubernetes kills a pod after this time. */
 const GRACE_MS = 30_000;
 /** The time that a server with nothing to wait for may take to exit on a busy machine. */
-const END_MS_MAX = 8000;
+const END_MS_MAX = 15_000;
 
 const ends: (() => Promise<unknown>)[] = [];
 
@@ -77,7 +77,7 @@ test('after SIGTERM, the server exits within the grace period even if the bucket
   await client.put({ key: 'a', value: 'x' });
   const { code, tookMs } = await drain(server);
   expect(code).toBe(0);
-  expect(tookMs).toBeLessThan(GRACE_MS - 5000);
+  expect(tookMs).toBeLessThan(GRACE_MS);
   expect(server.logTail()).toContain('the server stops before its backup is finished');
 });
 

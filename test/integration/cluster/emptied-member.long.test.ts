@@ -9,6 +9,7 @@ import { ETCD, lacks } from '../../support/needs.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { text } from '../../support/values.ts';
+import { waitFor } from '../../support/wait-for.ts';
 
 const HAS_ETCD = !lacks(ETCD);
 const EXISTING = ['--initial-cluster-state=existing'];
@@ -53,7 +54,7 @@ describe('a member that lost its disk', () => {
         await member.client.put({ key: 'k', value: 'second' }, { timeoutMs: 2000 });
         return true;
       });
-      expect(await valueOn(other, false)).toBe('second');
+      expect(await waitFor(() => valueOn(other, false))).toBe('second');
     },
   );
 

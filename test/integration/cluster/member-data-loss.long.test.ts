@@ -228,11 +228,7 @@ test.each(PEER_KINDS)(
     const later = await cluster.join(kind, await add(kept));
     await kept.client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: replaced.id });
     await cluster.drop(replaced);
-    await until('the new member leads', async () => {
-      const leader = await cluster.leader();
-      if (leader !== later) await leader.client.moveLeader(later.id);
-      return leader === later;
-    });
+    await cluster.moveLeader(later);
     await put(later, 'new');
     await lagging.server.restart();
     await expectValue(lagging, 'new');
@@ -290,8 +286,7 @@ describe('a follower restarted on an older copy of its disk detects the rollback
   test.each(PEER_KINDS)('in a cluster of three with %s members', async (kind) => {
     const member = await start(['quorate', kind, kind]);
     const [, leader, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-    const first = await cluster.leader();
-    if (first !== leader) await first.client.moveLeader(leader.id);
+    await cluster.moveLeader(leader);
     await expectRecoveryFromRollback(member, leader);
     await third.server.kill();
     await put(member, 'with its vote');

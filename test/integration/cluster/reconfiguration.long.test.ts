@@ -32,9 +32,14 @@ describe.skipIf(lacks(ETCD))('membership changes', () => {
     return stdout + errors.join('\n');
   }
 
-  test('adding a voter right after the cluster starts fails with "unhealthy cluster"', async () => {
-    const url = await cluster.newPeerUrl();
-    expect(await member('add', 'early', `--peer-urls=${url}`)).toBe('Error: etcdserver: unhealthy cluster');
+  test('adding a voter right after a member has started fails with "unhealthy cluster"', async () => {
+    const peerURLs = [await cluster.newPeerUrl()];
+    const [{ server }, { client }] = (await cluster.followers()) as [ClusterMember, ClusterMember];
+    await server.kill();
+    await server.restart();
+    await expect(client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs })).rejects.toThrow(
+      'etcdserver: unhealthy cluster',
+    );
   });
 
   test('a learner is added, serves serializable but not linearizable reads, and accepts writes once promoted', async () => {

@@ -201,7 +201,7 @@ describe('an upgraded member that joined a restored cluster under 0.1.0 and neve
     rmSync(join(lacking.server.dataDir, 'member'), { recursive: true });
     await lacking.server.restart(['--initial-cluster-state=existing']);
     expect(await keysInTime(lacking)).toBe(KEYS);
-    await whole.client.moveLeader(lacking.id);
+    await cluster.moveLeader(lacking);
   }, 240_000);
 });
 

@@ -90,8 +90,7 @@ describe.skipIf(lacks(ETCD))('a Raft snapshot', () => {
     const ours = await add('quorate');
     expect(ours.server.logTail()).toContain('taking over a snapshot from the leader');
     await expectEqual(2);
-    await (await cluster.leader()).client.moveLeader(ours.id);
-    expect(await cluster.leader()).toBe(ours);
+    await cluster.moveLeader(ours);
     await fill(ours, 'b/');
     await sleep(HEALTHY_MS);
     await add('etcd');

@@ -36,8 +36,7 @@ async function start({ skip, onTestFinished }: TestContext, kinds: ServerKind[])
   });
   onTestFinished(() => cluster.stop());
   const members = cluster.members as Three;
-  await (await cluster.leader()).client.moveLeader(members[0].id);
-  await cluster.leader();
+  await cluster.moveLeader(members[0]);
   await members[0].client.put({ key: 'key', value: 'the right value' });
   return { cluster, members };
 }
@@ -130,7 +129,7 @@ describe('doctor', { concurrent: true }, () => {
     expect(healthy.problems).toEqual(isTooOld(version) ? [tooOld] : []);
     expect(healthy.versions).toMatch(/^note \[m1,m2\] quorate/m);
     expect(healthy.backup).toMatch(/^note \[m3\] the backup stops whenever an etcd member leads/m);
-    await m1.client.moveLeader(m3.id);
+    await cluster.moveLeader(m3);
     expect((await examine(m1.server)).backup).toMatch(/^warning \[m3\] etcd leads/);
 
     await terminate(m2.server);

@@ -16,7 +16,7 @@ import { etcdCommand, etcdSeries, startEtcd } from '../../support/real-etcd.ts';
 import { type Everything, readEverything, writeRichData } from '../../support/rich-data.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { type ClusterMember, TestCluster } from '../../support/test-cluster.ts';
+import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
 vi.setConfig({ testTimeout: 240_000, hookTimeout: 240_000 });
@@ -127,13 +127,7 @@ test.skipIf(lacks(ETCD, ETCD_3_8))(
     const peerUrl = await cluster.newPeerUrl();
     await etcd.client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs: [peerUrl] });
     const ours = await cluster.join('quorate', peerUrl);
-    const leads = (member: ClusterMember): Promise<void> =>
-      until(`${member.name} leads`, async () => {
-        const leader = await cluster.leader();
-        if (leader !== member) await leader.client.moveLeader(member.id);
-        return leader === member;
-      });
-    await leads(ours);
+    await cluster.moveLeader(ours);
     await etcd.client.put({ key: 'led by quorate', value: 'x' });
     const expected = await readEverything(etcd.client, PLAIN);
     expect(await readEverything(ours.client, PLAIN)).toEqual(expected);
@@ -146,7 +140,7 @@ test.skipIf(lacks(ETCD, ETCD_3_8))(
     expect(await readEverything(ours.client, PLAIN)).toEqual(expected);
 
     // An etcd leader starts a downgrade only if every member reports version 3.8.
-    await leads(etcd);
+    await cluster.moveLeader(etcd);
     await etcd.client.downgrade('ENABLE', '3.7');
     await storageIs(ours.client, '3.7.0');
   },

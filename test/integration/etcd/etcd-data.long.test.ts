@@ -1,10 +1,10 @@
 /** quorate starts on an etcd data directory, keeps all data, and continues as the same member. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
@@ -113,8 +113,12 @@ describe.skipIf(lacks(ETCD))('quorate migrates an etcd data directory', () => {
   test('only after the etcd process that uses it has exited, and logs one line while it waits', async () => {
     const dataDir = join(dir, 'running');
     const etcd = await startEtcd({ dataDir, readyTimeoutMs: 60_000 });
-    const starting = startQuorate({ dataDir, readyTimeoutMs: 60_000 });
-    for (let i = 0; i < 30; i++) {
+    const logPath = `${dataDir}.log`;
+    writeFileSync(logPath, '');
+    onTestFinished(() => rmSync(logPath, { force: true }));
+    const isWaiting = (): boolean => readFileSync(logPath, 'utf8').includes('in use by another process');
+    const starting = startQuorate({ dataDir, logPath });
+    for (let i = 0; i < 30 || !isWaiting(); i++) {
       await withClient(etcd, (client) => client.put({ key: `meanwhile ${i}`, value: 'x' }));
       await sleep(100);
     }

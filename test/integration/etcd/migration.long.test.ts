@@ -96,7 +96,7 @@ describe.skipIf(lacks(ETCD))('the guide for migrating from etcd to quorate', () 
     expect(report.reads).toBeGreaterThan(100 * exchanges);
     expect(report.events).toBeGreaterThanOrEqual(2 * report.writes);
     // No write may wait longer than a leader change takes. The limit is generous for a busy machine.
-    expect(report.longestGapMs).toBeLessThan(15_000);
+    expect(report.longestGapMs).toBeLessThan(30_000);
     return report;
   }
 

@@ -22,12 +22,6 @@ describe.skipIf(lacks(ETCD))('one etcd member and two quorate members', () => {
     await cluster?.stop();
   });
 
-  async function moveLeaderTo(member: ClusterMember): Promise<void> {
-    const leader = await cluster.leader();
-    if (leader !== member) await leader.client.moveLeader(member.id);
-    expect(await cluster.leader()).toBe(member);
-  }
-
   test('agree on the member list and the cluster version', async () => {
     await cluster.leader();
     for (const { server, client } of cluster.members) {
@@ -40,7 +34,7 @@ describe.skipIf(lacks(ETCD))('one etcd member and two quorate members', () => {
   });
 
   test.each([0, 1, 2])('all serve reads and writes while member %i leads', async (index) => {
-    await moveLeaderTo(cluster.members[index] as ClusterMember);
+    await cluster.moveLeader(cluster.members[index] as ClusterMember);
     for (const [i, writer] of cluster.members.entries()) {
       const key = `led by ${index}, written through ${i}`;
       await writer.client.put({ key, value: 'x' });
@@ -57,7 +51,7 @@ describe.skipIf(lacks(ETCD))('one etcd member and two quorate members', () => {
   });
 
   test.each([0, 1])('all serve lease calls while member %i leads', async (index) => {
-    await moveLeaderTo(cluster.members[index] as ClusterMember);
+    await cluster.moveLeader(cluster.members[index] as ClusterMember);
     const first = cluster.members[2] as ClusterMember;
     const { ID } = await first.client.leaseGrant({ TTL: 20 });
     await first.client.put({ key: `leased ${index}`, value: 'x', lease: ID });
@@ -77,7 +71,7 @@ describe.skipIf(lacks(ETCD))('one etcd member and two quorate members', () => {
   test('lose no acknowledged write when a leader of each kind is killed', async () => {
     const writer = new Writer('load/', () => cluster.running.map(({ client }) => client)).start();
     for (const member of [cluster.members[0], cluster.members[1]] as ClusterMember[]) {
-      await moveLeaderTo(member);
+      await cluster.moveLeader(member);
       await sleep(300);
       await member.server.kill();
       expect(await cluster.leader()).not.toBe(member);
@@ -105,7 +99,7 @@ describe.skipIf(lacks(ETCD))('one etcd member and two quorate members', () => {
     const [etcd, ours] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     // A member counts as healthy once it has been connected for five seconds.
     await sleep(5500);
-    await moveLeaderTo(etcd);
+    await cluster.moveLeader(etcd);
     const peerUrl = await cluster.newPeerUrl();
     const added = await etcdctl(ours.server.endpoint, ['member', 'add', 'm4', '--learner', `--peer-urls=${peerUrl}`]);
     expect(added).toMatchObject({ code: 0 });

@@ -21,12 +21,6 @@ beforeAll(async () => {
 });
 afterAll(() => folder.remove());
 
-async function moveLeaderTo(member: ClusterMember): Promise<void> {
-  const leader = await cluster.leader();
-  if (leader !== member) await leader.client.moveLeader(member.id);
-  expect(await cluster.leader()).toBe(member);
-}
-
 async function writeThroughAll(what: string, keys = 1): Promise<void> {
   for (const { name, client } of cluster.members) {
     for (let i = 0; i < keys; i++) await client.put({ key: `${what} through ${name} ${i}`, value: 'x' });
@@ -63,7 +57,7 @@ describe.skipIf(lacks(ETCD))('mutual TLS between etcd and quorate members', () =
   afterAll(async () => cluster?.stop());
 
   test.each([0, 1])('writes and leases work through both members while member %i leads', async (index) => {
-    await moveLeaderTo(cluster.members[index] as ClusterMember);
+    await cluster.moveLeader(cluster.members[index] as ClusterMember);
     await writeThroughAll(`led by ${index}`);
     const follower = cluster.members[1 - index] as ClusterMember;
     const { ID } = await follower.client.leaseGrant({ TTL: 60 });
@@ -80,7 +74,7 @@ describe.skipIf(lacks(ETCD))('mutual TLS between etcd and quorate members', () =
   ] as const)('a new %s member gets its snapshot from member %i, which runs %s', async (kind, index, leaderKind) => {
     const leader = cluster.members[index] as ClusterMember;
     expect(leader.server.kind).toBe(leaderKind);
-    await moveLeaderTo(leader);
+    await cluster.moveLeader(leader);
     await writeThroughAll(`before a new ${kind}`, 30);
     const member = await join(kind);
     await writeThroughAll(`after a new ${kind}`);

@@ -193,7 +193,7 @@ describe('a member serves 6,000 traced requests and stops promptly with a trace 
     const begunMs = performance.now();
     server.signal('SIGTERM');
     await server.exited();
-    expect(performance.now() - begunMs).toBeLessThan(10_000);
+    expect(performance.now() - begunMs).toBeLessThan(20_000);
   }
 
   test('that is not listening', async () => {

@@ -65,7 +65,7 @@ async function sendSnapshot(sender: ClusterMember, receiver: ClusterMember): Pro
   await receiver.server.kill();
   // A leader keeps the entries that a follower lacks, so the sender compacts its log as a follower.
   const other = cluster.running.find((member) => member !== sender) as ClusterMember;
-  await lead(other);
+  await cluster.moveLeader(other);
   await expectWrites(50);
   const saved = (): string | undefined =>
     sender.server
@@ -74,7 +74,7 @@ async function sendSnapshot(sender: ClusterMember, receiver: ClusterMember): Pro
       .findLast((line) => line.includes('saved snapshot to disk'));
   const earlier = saved();
   await expect.poll(saved, DECIDED).not.toBe(earlier);
-  await lead(sender);
+  await cluster.moveLeader(sender);
   await receiver.server.restart();
   await expect.poll(() => receiver.server.logTail(200), DECIDED).toContain('took over a snapshot from the leader');
   await expectUnharmed();
@@ -85,10 +85,6 @@ async function sendSnapshot(sender: ClusterMember, receiver: ClusterMember): Pro
   expect(sent).toBe('"image":false');
 }
 
-async function lead(member: ClusterMember): Promise<void> {
-  await (await cluster.leader()).client.moveLeader(member.id);
-  expect(await cluster.leader()).toBe(member);
-}
 
 describe.skipIf(lacks(releaseCommit('0.1.0')))('three members of 0.1.0', () => {
   let released: Command;

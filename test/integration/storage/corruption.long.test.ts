@@ -11,9 +11,6 @@ import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 const RIGHT = 'what was acknowledged';
 const WRONG = 'something else really';
 const CORRUPT = { message: 'etcdserver: corrupt cluster', code: 15 };
-/** Long enough for both etcd and quorate to flush applied entries to the database file. */
-const FLUSHED_MS = 400;
-const ALARM = { timeout: 15_000 };
 
 describe('a database that was altered offline', () => {
   let cluster: TestCluster;
@@ -26,19 +23,19 @@ describe('a database that was altered offline', () => {
     cluster = await TestCluster.start(kinds, flags);
     const { client } = await cluster.leader();
     await client.put({ key: 'altered', value: RIGHT });
-    await sleep(FLUSHED_MS);
+    await flush();
     return cluster.members;
+  }
+
+  /** Makes every member write all acknowledged entries to its database file, as a defragmentation must. */
+  async function flush(): Promise<void> {
+    await cluster.hashes();
+    await Promise.all(cluster.members.map(({ client }) => client.defragment()));
   }
 
   async function alterStopped({ server }: ClusterMember, from = RIGHT, to = WRONG): Promise<void> {
     await server.kill();
     await alterDatabase(server.dataDir, from, to);
-  }
-
-  async function moveLeaderTo(member: ClusterMember): Promise<void> {
-    const leader = await cluster.leader();
-    if (leader !== member) await leader.client.moveLeader(member.id);
-    await expect.poll(async () => (await cluster.leader()).name).toBe(member.name);
   }
 
   const alarms = async ({ client }: ClusterMember): Promise<unknown> => (await client.alarm({})).alarms;
@@ -52,7 +49,7 @@ describe('a database that was altered offline', () => {
       )) as [ClusterMember, ClusterMember, ClusterMember];
       // At that point of its start, etcd knows its peers only from a snapshot.
       for (let i = 0; i < 20; i++) await second.client.put({ key: `filler ${i}`, value: 'x' });
-      await sleep(FLUSHED_MS);
+      await flush();
       await first.server.kill();
       await first.server.restart();
       expect(first.server.logTail()).toContain('initial corruption check passed');
@@ -79,7 +76,7 @@ describe('a database that was altered offline', () => {
         [etcd, ours],
         [ours, etcd],
       ] as const) {
-        await moveLeaderTo(leader);
+        await cluster.moveLeader(leader);
         await sleep(1500);
         expect(await alarms(third)).toEqual([]);
         await alterStopped(altered);
@@ -89,7 +86,7 @@ describe('a database that was altered offline', () => {
           memberID: leader === etcd && !etcdIsAtLeast('3.6') ? 0n : altered.id,
           alarm: 'CORRUPT',
         } as const;
-        await expect.poll(() => alarms(third), ALARM).toEqual([alarm]);
+        await expect.poll(() => alarms(third)).toEqual([alarm]);
         for (const { client } of cluster.members) {
           await expect(client.put({ key: 'refused', value: 'x' })).rejects.toMatchObject(CORRUPT);
           await expect(client.compact({ revision: 2 })).rejects.toMatchObject(CORRUPT);
@@ -103,36 +100,33 @@ describe('a database that was altered offline', () => {
           await third.client.alarm({ action: 'DEACTIVATE', ...alarm });
           return third.client.put({ key: 'accepted', value: 'again' }).then(() => 'accepted', String);
         };
-        await expect.poll(write, ALARM).toBe('accepted');
+        await expect.poll(write).toBe('accepted');
       }
     },
   );
 
-  test.skipIf(lacks(ETCD))(
-    'is detected by the compaction hash check, which marks the minority as corrupt',
-    async () => {
-      const [etcd, ours, altered] = (await start(
-        ['etcd', 'quorate', 'quorate'],
-        ['--experimental-compact-hash-check-enabled=true', '--experimental-compact-hash-check-time=500ms'],
-      )) as [ClusterMember, ClusterMember, ClusterMember];
-      const compact = async (): Promise<void> => {
-        const { header } = await ours.client.put({ key: 'next', value: 'x' });
-        for (const { client } of cluster.members) await client.range({ key: 'next' });
-        await ours.client.compact({ revision: header.revision, physical: true });
-      };
-      await moveLeaderTo(ours);
-      await compact();
-      await sleep(1500);
-      expect(await alarms(etcd)).toEqual([]);
-      await alterStopped(altered);
-      await altered.server.restart();
-      await cluster.leader();
-      await moveLeaderTo(ours);
-      await compact();
-      // While only two of three members respond, the wrong one is unknown, so an alarm without a member ID may come
-      // first.
-      const alarm = { memberID: altered.id, alarm: 'CORRUPT' };
-      await expect.poll(() => alarms(etcd), ALARM).toContainEqual(alarm);
-    },
-  );
+  test.skipIf(lacks(ETCD))('is detected by the compaction hash check, which marks the minority as corrupt', async () => {
+    const [etcd, ours, altered] = (await start(
+      ['etcd', 'quorate', 'quorate'],
+      ['--experimental-compact-hash-check-enabled=true', '--experimental-compact-hash-check-time=500ms'],
+    )) as [ClusterMember, ClusterMember, ClusterMember];
+    const compact = async (): Promise<void> => {
+      const { header } = await ours.client.put({ key: 'next', value: 'x' });
+      for (const { client } of cluster.members) await client.range({ key: 'next' });
+      await ours.client.compact({ revision: header.revision, physical: true });
+    };
+    await cluster.moveLeader(ours);
+    await compact();
+    await sleep(1500);
+    expect(await alarms(etcd)).toEqual([]);
+    await alterStopped(altered);
+    await altered.server.restart();
+    await cluster.leader();
+    await cluster.moveLeader(ours);
+    await compact();
+    // While only two of three members respond, the wrong one is unknown, so an alarm without a member ID may come
+    // first.
+    const alarm = { memberID: altered.id, alarm: 'CORRUPT' };
+    await expect.poll(() => alarms(etcd)).toContainEqual(alarm);
+  });
 });

@@ -147,11 +147,7 @@ describe('a cluster member with damaged files', () => {
     await terminate(victim.server);
     flipValue(victim.server);
     await victim.server.restart();
-    await until('the victim leads', async () => {
-      const leader = await cluster.leader();
-      if (leader !== victim) await leader.client.moveLeader(victim.id);
-      return leader === victim;
-    });
+    await cluster.moveLeader(victim);
     // The leader keeps entries for a lagging member, up to 16 MB.
     for (let round = 0; round < 40; round++) await victim.client.put({ key: 'filler', value: 'x'.repeat(1e6) });
     await lagging.server.restart();

@@ -8,7 +8,7 @@ import { sample } from '../../support/metrics.ts';
 import { lacks } from '../../support/needs.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { ServerProcess } from '../../support/server-process.ts';
-import { until } from '../../support/until.ts';
+import { until, WAIT_MS } from '../../support/until.ts';
 
 vi.setConfig({ testTimeout: 60_000 });
 
@@ -81,7 +81,7 @@ test.each([
   if (when === 'during a commit') await client.put({ key: 'k', value });
   await sleep(200);
   server.signal('SIGTERM');
-  expect(await Promise.race([server.exited(), sleep(10_000, 'still running')])).toBe(0);
+  expect(await Promise.race([server.exited(), sleep(WAIT_MS, 'still running', { ref: false })])).toBe(0);
   end();
   await server.restart();
   await expectValue(client);

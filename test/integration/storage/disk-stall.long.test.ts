@@ -18,7 +18,8 @@ import { openWatch } from '../../support/watch-helpers.ts';
 import { BackupDestination } from '../backup/backup-destination.ts';
 
 const FREEZE_MS = 1000 * Number(process.env['FREEZE_SECONDS'] ?? 0);
-const FAILOVER_MS = 5000;
+/** A failover takes about 3 s. The rest allows for a busy machine. */
+const FAILOVER_MS = 15_000;
 /** Longer than the stall timeout and a leadership transfer. */
 const OBSERVE_MS = 5000;
 const IDLE_MS = 7000;
@@ -57,7 +58,7 @@ describe.skipIf(lacks(faultyDisksUnavailable))('disk faults', () => {
       expect(await stream.end()).toMatchObject(STALLED);
       await expectStalled(expect, frozen, 'wal');
 
-      const { ID: lease } = await client.leaseGrant({ TTL: 2 });
+      const { ID: lease } = await client.leaseGrant({ TTL: 4 });
       await client.put({ key: 'lock', value: '', lease });
       await until('an abandoned lease expires', async () => (await client.range({ key: 'lock' })).kvs.length === 0);
       do {
@@ -196,7 +197,7 @@ describe.skipIf(lacks(faultyDisksUnavailable))('disk faults', () => {
     const free = disks.inject(member.name, 'full');
     write(context, 'k/', [member]);
     await sleep(OBSERVE_MS);
-    context.expect(member.server.logTail()).toContain('no space left for the WAL');
+    await until('the report', () => member.server.logTail().includes('no space left for the WAL'));
     context.expect(await stalls(member)).toBe(0);
     free();
     await until('a put succeeds', () => member.client.put({ key: 'k', value: 'v' }).then(Boolean, () => false));

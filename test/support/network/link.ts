@@ -62,12 +62,17 @@ export class Link {
    * instead of waiting. Returns the number of forgotten connections.
    */
   forgetIdle(idleMs: number): number {
+    const forgotten = this.unprobed(idleMs);
+    for (const connection of forgotten) connection.forget();
+    return forgotten.length;
+  }
+
+  /** The connections on which no keepalive probe is due within `idleMs`. */
+  unprobed(idleMs: number): Connection[] {
     const dueMs = keepaliveTimers();
     const isProbed = ({ remotePort, localPort }: Socket): boolean =>
       (dueMs(remotePort, localPort) ?? Infinity) < idleMs;
-    const forgotten = [...this.#connections].filter(({ near, far }) => !isProbed(near) && !isProbed(far));
-    for (const connection of forgotten) connection.forget();
-    return forgotten.length;
+    return [...this.#connections].filter(({ near, far }) => !isProbed(near) && !isProbed(far));
   }
 
   async close(): Promise<void> {
