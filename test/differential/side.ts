@@ -1,3 +1,4 @@
+import { LinkedNetwork } from '../support/network/linked-network.ts';
 import { encode, methodShape, type Plain } from '../support/proto-codec.ts';
 import { RawClient, RpcError } from '../support/raw-client.ts';
 import { startEtcd } from '../support/real-etcd.ts';
@@ -24,7 +25,7 @@ export class Side {
   /** With `roundTripMs`, the side is a follower in a three-member cluster with that latency. */
   static async start(kind: ServerKind, roundTripMs?: number): Promise<Side> {
     if (roundTripMs === undefined) return new Side(await (kind === 'etcd' ? startEtcd() : startQuorate()));
-    const cluster = await TestCluster.start([kind, kind, kind], [], { link: { roundTripMs } });
+    const cluster = await TestCluster.start([kind, kind, kind], [], { network: new LinkedNetwork({ roundTripMs }) });
     const [follower] = await cluster.followers();
     if (follower === undefined) throw new Error('the cluster has no follower');
     return new Side(follower.server, cluster);

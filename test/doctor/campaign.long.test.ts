@@ -18,7 +18,7 @@ function planOf(kinds: ServerKind[], faults: FaultName[]): Plan {
 const three = (kind: ServerKind): ServerKind[] => [kind, kind, kind];
 
 test.concurrent.for<[ServerKind, FaultName[], RegExp[]]>([
-  ['quorate', ['other-backup-key', 'cut-followers'], [/m2\] has the backup key/, /m1 and m2 are not connected/]],
+  ['quorate', ['other-backup-key', 'cut-followers'], [/m3\] has the backup key/, /m2 and m3 are not connected/]],
   ['quorate', ['peer-certificate-of-other-ca', 'backup-key-removed'], [/new TLS connection/, /key cannot be loaded/]],
   ['etcd', ['plaintext-peer-port', 'split'], [/form different clusters/, /still has --force-new-cluster/]],
 ])(
@@ -50,7 +50,7 @@ test.concurrent.for<[FaultName, CheckName[], RegExp]>([
   ['certificate-without-key', ['certificates', 'restart'], /ended before it was ready/],
   ['plaintext-client-port', ['authentication'], /served a key without credentials/],
 ])('the campaign detects a falsified doctor report that hides the fault %s', async ([fault, passed, refutation]) => {
-  const findings = [{ status: 'ok', members: ['m0'], evidence: 'fine' }] as const;
+  const findings = [{ status: 'ok', members: ['m1'], evidence: 'fine' }] as const;
   const tamper = (report: Report): Report => ({
     ...report,
     checks: report.checks.map((check) => (passed.includes(check.name) ? { ...check, findings } : check)),

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { credentials } from '@grpc/grpc-js';
-import { initialCluster } from '../../scripts/cluster/member-process.ts';
+import { must } from '#core/base/assert.ts';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { newestChain } from '#adapters/backup/catalog.ts';
 import { listBackup } from '#adapters/backup/read-chain.ts';
@@ -14,9 +14,14 @@ import { FaultyDisks } from '../support/faulty-disk.ts';
 import { freePort } from '../support/free-port.ts';
 import { quorateCommand } from '../support/quorate-process.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { etcdCommand } from '../support/real-etcd.ts';
-import { ServerProcess, type ServerKind } from '../support/server-process.ts';
-import { until } from '../support/until.ts';
+import {
+  type ClusterMember,
+  type ClusterState,
+  type MemberIdentity,
+  type MemberSetup,
+  TestCluster,
+} from '../support/test-cluster.ts';
+import { eventually, until } from '../support/until.ts';
 import type { FaultName, Plan } from './plan.ts';
 
 export const SECRET_KEY = 'secret';
@@ -25,47 +30,50 @@ export const WAIT_MS = 40_000;
 const CALL_MS = 5000;
 const ROOT = { name: 'root', password: 'password' };
 
-export interface Member {
-  readonly name: string;
-  readonly kind: ServerKind;
-  readonly clientUrl: string;
-  /** Every URL on which it listens. */
-  readonly listenUrls: readonly string[];
-  readonly server: ServerProcess;
-  readonly files: { readonly client: Issued; readonly ca: string; readonly backupKey: string };
+export type Member = ClusterMember;
+
+/** What the round has configured for one member. */
+interface MemberConfig {
+  readonly clientCertificate: Issued;
+  readonly peerCertificate: Issued;
+  readonly caFile: string;
+  readonly backupKeyFile: string;
+  readonly backupDir: string;
+  readonly clientUrls: readonly string[];
 }
 
-interface Addresses {
-  readonly name: string;
-  readonly clientUrl: string;
-  readonly peerUrl: string;
-  readonly listenPeerUrl: string;
-}
-
-export class Cluster {
+export class Cluster extends TestCluster {
   readonly plan: Plan;
   readonly folder = new CertificateFolder();
-  readonly members: Member[] = [];
   readonly backupDir = join(this.folder.dir, 'backup');
   readonly backupKey = this.folder.write('operator.key', randomBytes(32).toString('hex'));
-  /** Only the rounds that need them pay for these. */
-  readonly network: ProxyNetwork | undefined;
   readonly disks: FaultyDisks | undefined;
   /** The revision of a write that the backup held before any fault. */
   backedUpRevision = 0;
+  readonly #configs = new Map<string, MemberConfig>();
   #ca!: Authority;
   #operator!: Issued;
   #hasLogins = false;
 
   constructor(plan: Plan) {
-    const { faults, seed } = plan;
+    const { faults, seed, access } = plan;
+    // Only the rounds that need proxies or faulty disks pay for them.
+    const hasCuts = faults.has('split') || faults.has('cut-followers');
+    const disks = faults.has('slow-disks') ? new FaultyDisks() : undefined;
+    const scheme = access === 'certificates' ? 'https' : 'http';
+    super(['--bcrypt-cost=4'], {
+      ...(hasCuts && { network: new ProxyNetwork(new SeededRandom(seed)) }),
+      clientScheme: scheme,
+      peerScheme: faults.has('plaintext-peer-port') ? 'http' : scheme,
+      quorate: disks?.command ?? quorateCommand(),
+      readyTimeoutMs: 2 * WAIT_MS,
+    });
     this.plan = plan;
-    if (faults.has('split') || faults.has('cut-followers')) this.network = new ProxyNetwork(new SeededRandom(seed));
-    if (faults.has('slow-disks')) this.disks = new FaultyDisks();
+    this.disks = disks;
   }
 
-  get running(): Member[] {
-    return this.members.filter(({ server }) => server.running);
+  configOf({ name }: MemberIdentity): MemberConfig {
+    return must(this.#configs.get(name), `the configuration of ${name}`);
   }
 
   /** etcdctl's flags for the operator. */
@@ -83,9 +91,7 @@ export class Cluster {
     const { kinds, access } = this.plan;
     this.#ca = await this.folder.authority('cluster');
     this.#operator = await this.#ca.issue('operator');
-    const addresses = await Promise.all(kinds.map((_, at) => this.#addressesOf(at)));
-    for (const [at, own] of addresses.entries()) this.members.push(await this.#prepare(at, own, addresses));
-    await Promise.all(this.members.map(({ server }) => server.restart()));
+    await this.startInitialMembers(kinds, (member) => this.#prepare(member));
     const first = this.members[0] as Member;
     await this.lead(first);
     if (access === 'login') await this.#enableLogins(first);
@@ -94,17 +100,10 @@ export class Cluster {
     if (first.kind === 'quorate') await this.untilBackedUp(this.backedUpRevision, first);
   }
 
-  async close(): Promise<void> {
-    await Promise.all(this.members.map(({ server }) => server.kill()));
-    await this.network?.close();
-    this.disks?.remove();
-    this.folder.remove();
-  }
-
   /** Uses a new connection, so that it meets the member's current certificates. */
-  async call<T>({ clientUrl }: Member, use: (client: RawClient) => Promise<T>): Promise<T> {
-    const { cert, key } = this.#operator;
-    const client = this.#connect(clientUrl, [Buffer.from(key), Buffer.from(cert)]);
+  async call<T>(member: Member, use: (client: RawClient) => Promise<T>): Promise<T> {
+    const client = this.connect(member);
+    client.timeoutMs = CALL_MS;
     try {
       if (this.#hasLogins) {
         const { token } = await client.unary<{ token: string }>('etcdserverpb.Auth', 'Authenticate', ROOT);
@@ -117,7 +116,8 @@ export class Cluster {
   }
 
   async readsAnonymously(url: string): Promise<boolean> {
-    const client = this.#connect(url, []);
+    const client = this.#connectTo(url, []);
+    client.timeoutMs = CALL_MS;
     const found = await client.range({ key: SECRET_KEY, serializable: true }).catch(() => undefined);
     client.close();
     return found?.kvs.length === 1;
@@ -134,6 +134,7 @@ export class Cluster {
     return (await this.#retry(`a read on ${member.name}`, member, (client) => client.range({ key }))).kvs.length > 0;
   }
 
+  /** Unlike moveLeader(), it does not need the members to agree on a leader. */
   async lead(member: Member): Promise<void> {
     const attempt = async (): Promise<boolean> => {
       const { header, leader } = await this.call(member, (client) => client.status());
@@ -143,10 +144,7 @@ export class Cluster {
       const moveTo = (id: bigint): Promise<unknown> =>
         Promise.any(others.map((other) => this.call(other, (client) => client.moveLeader(id))));
       // The leader may be cut off from this member, but not from the first one.
-      await moveTo(header.member_id).catch(async () => {
-        const first = await this.call(this.members[0] as Member, (client) => client.status());
-        await moveTo(first.header.member_id);
-      });
+      await moveTo(header.member_id).catch(() => moveTo((this.members[0] as Member).id));
       return false;
     };
     await until(`${member.name} leads`, attempt, WAIT_MS);
@@ -163,19 +161,44 @@ export class Cluster {
     await until(`revision ${revision} in the backup`, holds, WAIT_MS);
   }
 
-  async #retry<T>(what: string, member: Member, use: (client: RawClient) => Promise<T>): Promise<T> {
-    let result: T | undefined;
-    await until(what, async () => (result = await this.call(member, use)) !== undefined, WAIT_MS);
-    return result as T;
+  protected override connect({ address }: MemberIdentity): RawClient {
+    const { cert, key } = this.#operator;
+    return this.#connectTo(address.listenClientUrl, [Buffer.from(key), Buffer.from(cert)]);
   }
 
-  #connect(url: string, pair: [key?: Buffer, cert?: Buffer]): RawClient {
+  protected override setupOf(member: MemberIdentity, state: ClusterState): MemberSetup {
+    const { command, flags: common } = super.setupOf(member, state);
+    const { clientCertificate, peerCertificate, caFile, backupKeyFile, backupDir, clientUrls } = this.configOf(member);
+    const { certFile, keyFile } = clientCertificate;
+    const flags = [...common, `--listen-client-urls=${clientUrls.join()}`];
+    if (this.plan.access === 'certificates')
+      flags.push(
+        `--cert-file=${certFile}`,
+        `--key-file=${keyFile}`,
+        `--trusted-ca-file=${caFile}`,
+        '--client-cert-auth',
+      );
+    if (member.peerUrl.startsWith('https:')) flags.push(...this.#ca.peerFlags(peerCertificate));
+    if (member.kind === 'quorate')
+      flags.push(`--backup-to=file://${backupDir}`, `--backup-key-file=${backupKeyFile}`, '--backup-interval=100ms');
+    return { command, flags };
+  }
+
+  protected override removeData(): Promise<void> {
+    this.disks?.remove();
+    this.folder.remove();
+    return super.removeData();
+  }
+
+  #retry<T>(what: string, member: Member, use: (client: RawClient) => Promise<T>): Promise<T> {
+    return eventually(what, () => this.call(member, use), WAIT_MS);
+  }
+
+  #connectTo(url: string, pair: [key?: Buffer, cert?: Buffer]): RawClient {
     const { protocol, host } = new URL(url);
     const tls = protocol === 'https:' ? credentials.createSsl(Buffer.from(this.#ca.cert), ...pair) : undefined;
     // Node warns of an IP address as the server name.
-    const client = new RawClient(host, tls && { 'grpc.ssl_target_name_override': 'localhost' }, tls);
-    client.timeoutMs = CALL_MS;
-    return client;
+    return new RawClient(host, tls && { 'grpc.ssl_target_name_override': 'localhost' }, tls);
   }
 
   async #enableLogins(member: Member): Promise<void> {
@@ -188,51 +211,22 @@ export class Cluster {
     this.#hasLogins = true;
   }
 
-  async #addressesOf(at: number): Promise<Addresses> {
-    const { access, faults } = this.plan;
-    const name = `m${at}`;
-    const local = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
-    const secure = (url: string): string => (access === 'certificates' ? url.replace('http:', 'https:') : url);
-    const peer = (url: string): string => (faults.has('plaintext-peer-port') ? url : secure(url));
-    const placed = await this.network?.place(name, () => this.members[at]?.server.pid);
-    const listenPeerUrl = peer(placed?.listenPeerUrl ?? (await local()));
-    return { name, clientUrl: secure(await local()), listenPeerUrl, peerUrl: peer(placed?.peerUrl ?? listenPeerUrl) };
-  }
-
-  async #prepare(at: number, addresses: Addresses, all: readonly Addresses[]): Promise<Member> {
-    const { name, clientUrl, peerUrl, listenPeerUrl } = addresses;
-    const kind = this.plan.kinds[at] as ServerKind;
-    const has = (fault: FaultName): boolean => this.plan.faults.get(fault) === at;
+  /** Writes the member's files, and returns its data directory if that is on a faulty disk. */
+  async #prepare({ name, address }: MemberIdentity): Promise<string | undefined> {
+    const has = (fault: FaultName): boolean => this.plan.faults.get(fault) === Number(name.slice(1)) - 1;
     const hosts = ['127.0.0.1', 'localhost'];
-    const [client, peer] = [await this.#ca.issue(name, { hosts }), await this.#ca.issue(`${name}-peer`, { hosts })];
     const key = has('other-backup-key') ? randomBytes(32).toString('hex') : readFileSync(this.backupKey);
-    const files = {
-      client,
-      ca: this.folder.write(`${name}-trusted.pem`, this.#ca.cert),
-      backupKey: this.folder.write(`${name}.key`, key),
-    };
-    const clientUrls = [clientUrl, ...(has('plaintext-client-port') ? [`http://127.0.0.1:${await freePort()}`] : [])];
-    const flags = [`--listen-client-urls=${clientUrls.join()}`, '--bcrypt-cost=4'];
-    if (clientUrl.startsWith('https:'))
-      flags.push(
-        `--cert-file=${client.certFile}`,
-        `--key-file=${client.keyFile}`,
-        `--trusted-ca-file=${files.ca}`,
-        '--client-cert-auth',
-      );
-    if (peerUrl.startsWith('https:')) flags.push(...this.#ca.peerFlags(peer));
-    const destination = has('other-destination') ? `${this.backupDir}-${name}` : this.backupDir;
-    if (kind === 'quorate')
-      flags.push(
-        `--backup-to=file://${destination}`,
-        `--backup-key-file=${files.backupKey}`,
-        '--backup-interval=100ms',
-      );
-    const dataDir = this.disks?.dataDir(name) ?? join(this.folder.dir, name);
-    mkdirSync(dataDir, { mode: 0o700 });
-    const command = kind === 'etcd' ? etcdCommand() : (this.disks?.command ?? quorateCommand());
-    const member = { clientUrl, peerUrl, listenPeerUrl, initialCluster: initialCluster(all) };
-    const server = ServerProcess.prepare(command, { name, dataDir, member, flags, readyTimeoutMs: 2 * WAIT_MS });
-    return { name, kind, clientUrl, listenUrls: [...clientUrls, listenPeerUrl], server, files };
+    const plaintextUrls = has('plaintext-client-port') ? [`http://127.0.0.1:${await freePort()}`] : [];
+    this.#configs.set(name, {
+      clientCertificate: await this.#ca.issue(name, { hosts }),
+      peerCertificate: await this.#ca.issue(`${name}-peer`, { hosts }),
+      caFile: this.folder.write(`${name}-trusted.pem`, this.#ca.cert),
+      backupKeyFile: this.folder.write(`${name}.key`, key),
+      backupDir: has('other-destination') ? `${this.backupDir}-${name}` : this.backupDir,
+      clientUrls: [address.listenClientUrl, ...plaintextUrls],
+    });
+    const dataDir = this.disks?.dataDir(name);
+    if (dataDir !== undefined) mkdirSync(dataDir, { mode: 0o700 });
+    return dataDir;
   }
 }

@@ -2,7 +2,7 @@
 import { copyFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { must } from '#core/base/assert.ts';
-import { CLEAR } from '../faults/network/network.ts';
+import { CLEAR } from '../support/network/network.ts';
 import type { RawClient } from '../support/raw-client.ts';
 import type { Cluster, Member } from './cluster.ts';
 import type { FaultName } from './plan.ts';
@@ -29,14 +29,14 @@ const INJECT: Partial<Record<FaultName, Inject>> = {
     await cluster.read(target);
   },
   'cut-followers': (cluster) => cut(cluster, cluster.members[1] as Member, cluster.members[2] as Member),
-  'certificate-without-key': async ({ folder }, { files }) => {
-    const renewed = await (await folder.authority('renewal')).issue('renewed');
-    copyFileSync(renewed.certFile, files.client.certFile);
+  'certificate-without-key': async (cluster, target) => {
+    const renewed = await (await cluster.folder.authority('renewal')).issue('renewed');
+    copyFileSync(renewed.certFile, cluster.configOf(target).clientCertificate.certFile);
   },
-  'ca-file-emptied': (_, { files }) => writeFileSync(files.ca, ''),
+  'ca-file-emptied': (cluster, target) => writeFileSync(cluster.configOf(target).caFile, ''),
   'peer-certificate-of-other-ca': async ({ folder }, { name }) =>
     (await folder.authority('other')).issue(`${name}-peer`),
-  'backup-key-removed': (_, { files }) => rmSync(files.backupKey),
+  'backup-key-removed': (cluster, target) => rmSync(cluster.configOf(target).backupKeyFile),
   'slow-disks': slowDown,
   'backup-emptied': ({ backupDir }) => {
     for (const name of readdirSync(backupDir)) rmSync(join(backupDir, name), { recursive: true, maxRetries: 10 });
@@ -70,15 +70,14 @@ export async function stop({ server }: Member): Promise<void> {
 
 export function reconnectFollowers({ plan: { faults }, network }: Cluster): void {
   if (!faults.has('cut-followers') || faults.has('split')) return;
-  network?.set('m1', 'm2', CLEAR);
-  network?.set('m2', 'm1', CLEAR);
+  network.set('m2', 'm3', CLEAR);
+  network.set('m3', 'm2', CLEAR);
 }
 
 function cut({ network }: Cluster, a: Member, b: Member): void {
-  const links = must(network, 'a network of proxies');
-  links.set(a.name, b.name, { ...CLEAR, blocked: 'drop' });
-  links.set(b.name, a.name, { ...CLEAR, blocked: 'drop' });
-  links.cut(a.name, b.name);
+  network.set(a.name, b.name, { ...CLEAR, blocked: 'drop' });
+  network.set(b.name, a.name, { ...CLEAR, blocked: 'drop' });
+  network.cut(a.name, b.name);
 }
 
 /** The disks are fast at first. A client then keeps writing. Resolves once its first slow write is complete. */

@@ -80,6 +80,6 @@ export function planRound(seed: number, { faults, servers, excluded = [] }: Dire
 
 export function planText({ seed, kinds, access, faults }: Plan): string {
   const servers = new Set(kinds).size > 1 ? kinds.join('+') : `${kinds.length} ${kinds[0]}`;
-  const faultText = Array.from(faults, ([name, at]) => `${name}(m${at})`).join(' ') || 'healthy';
+  const faultText = Array.from(faults, ([name, at]) => `${name}(m${at + 1})`).join(' ') || 'healthy';
   return `seed ${seed}: ${servers}, ${access}, ${faultText}`;
 }

@@ -63,7 +63,7 @@ export async function runRound(plan: Plan, options: RoundOptions = {}): Promise<
       ? result('false claim', error.message)
       : result('error', messageOf(error) + cause);
   } finally {
-    await cluster.close();
+    await cluster.stop();
   }
 }
 
@@ -81,14 +81,14 @@ async function examine(
   const endpoints = endpoint === undefined || seed % 3 === 0 ? cluster.members : [endpoint];
   const skipped = [
     // The proxies accept only members.
-    ...(cluster.network === undefined ? [] : ['peer-certificates']),
+    ...(cluster.network.kind === 'open' ? [] : ['peer-certificates']),
     // The etcd of the tests may be too old for quorate's peers, which is a true warning.
     ...(new Set(kinds).size > 1 ? ['versions'] : []),
   ];
   const { exitCode, out, error } = await run([
     ...(doctor ?? [file, ...args]),
     'doctor',
-    `--endpoints=${endpoints.map(({ clientUrl }) => clientUrl).join()}`,
+    `--endpoints=${endpoints.map(({ server }) => server.clientUrl).join()}`,
     `--skip=${skipped.join()}`,
     '--write-out=json',
     ...cluster.clientFlags,

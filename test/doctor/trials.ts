@@ -84,7 +84,7 @@ export class Trials {
   async #tryAuthentication(): Promise<void> {
     for (const member of this.#cluster.running.filter((each) => this.#isOk('authentication', each))) {
       await this.#try('anonymous read', this.#claim('authentication', member), async () => {
-        for (const url of member.listenUrls)
+        for (const url of [...this.#cluster.configOf(member).clientUrls, member.address.listenPeerUrl])
           if (await this.#cluster.readsAnonymously(url)) throw new Error(`${url} served a key without credentials`);
       });
     }

@@ -1,15 +1,17 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { initialCluster } from '../../scripts/cluster/member-process.ts';
-import { Cluster, type MemberStatus } from '../support/cluster.ts';
 import { quorateCommand } from '../support/quorate-process.ts';
-import { RawClient } from '../support/raw-client.ts';
-import { etcdToolPath } from '../support/real-etcd.ts';
-import { type Command, type ServerKind, ServerProcess } from '../support/server-process.ts';
+import { etcdCommand } from '../support/real-etcd.ts';
+import type { Command, ServerKind } from '../support/server-process.ts';
+import {
+  type ClusterMember,
+  type ClusterState,
+  type MemberIdentity,
+  type MemberSetup,
+  TestCluster,
+} from '../support/test-cluster.ts';
 import { WallClock } from './machine/wall-clock.ts';
 import { SmallVolume } from './machine/small-volume.ts';
-import { type Address, CLEAR, CLIENTS, type LinkCondition, type Network } from './network/network.ts';
+import { CLEAR, CLIENTS, type LinkCondition, type Network } from '../support/network/network.ts';
 
 export interface ClusterOptions {
   readonly kind: ServerKind;
@@ -32,148 +34,78 @@ export interface ClusterOptions {
 const READY_MS = 120_000;
 const STATUS_MS = 800;
 
-export class Member {
-  readonly name: string;
-  readonly address: Address;
-  readonly dataDir: string;
-  /** The volume of the data directory, if a fault can fill it. */
-  readonly volume: SmallVolume | undefined;
-  readonly clock: WallClock;
-  /** Bypasses the links, for the checks. */
-  readonly client: RawClient;
-  server: ServerProcess | undefined;
-  id = 0n;
-  /** SIGSTOP was sent and SIGCONT was not. */
-  paused = false;
+export type Member = ClusterMember;
 
-  constructor(name: string, address: Address, dataDir: string, volume: SmallVolume | undefined) {
-    this.name = name;
-    this.address = address;
-    this.dataDir = dataDir;
-    this.volume = volume;
-    this.clock = new WallClock(`${dataDir}-clock`);
-    this.client = new RawClient(address.directEndpoint);
-  }
-
-  get running(): boolean {
-    return this.server?.running === true;
-  }
-
-  async stop(): Promise<void> {
-    this.client.close();
-    await this.server?.stop();
-    this.volume?.remove();
-  }
-}
-
-/** Members as processes, with links between them that a test controls. */
-export class FaultCluster extends Cluster<Member> {
+/** A cluster whose links, processes, clocks and disk space a test controls. */
+export class FaultCluster extends TestCluster {
   readonly options: ClusterOptions;
-  readonly members: Member[] = [];
-  readonly #root: string;
-  #names = 0;
+  /** The members that have received SIGSTOP and no SIGCONT. */
+  readonly paused = new Set<Member>();
+  /** Holds the data of m1. */
+  #volume: SmallVolume | undefined;
 
-  private constructor(options: ClusterOptions, root: string) {
-    super();
-    this.options = options;
-    this.#root = root;
-  }
-
-  static async start(options: ClusterOptions): Promise<FaultCluster> {
-    const cluster = new FaultCluster(options, await mkdtemp(join(tmpdir(), 'quorate-faults-data-')));
-    return cluster.bootstrap(async () => {
-      for (let i = 0; i < options.members; i++) cluster.members.push(await cluster.prepare());
-      await Promise.all(cluster.members.map((member) => cluster.launch(member, 'new')));
-      await cluster.leader();
-    });
-  }
-
-  get network(): Network {
-    return this.options.network;
-  }
-
-  get running(): Member[] {
-    return this.members.filter(({ running }) => running);
-  }
-
-  /** Allocates addresses and a directory for a member that has not been added yet. */
-  async prepare(): Promise<Member> {
-    const name = `m${++this.#names}`;
-    const lookup = (): number | undefined => this.members.find((member) => member.name === name)?.server?.pid;
-    const placed = await this.network.place(name, lookup);
-    const secured = (url: string): string => (this.options.peerTls === true ? url.replace('http:', 'https:') : url);
-    const address = { ...placed, peerUrl: secured(placed.peerUrl), listenPeerUrl: secured(placed.listenPeerUrl) };
-    const dataDir = join(this.#root, name);
-    const volume = this.options.smallVolume === true && this.#names === 1 ? SmallVolume.mount(dataDir) : undefined;
-    return new Member(name, address, volume === undefined ? dataDir : join(dataDir, 'data'), volume);
-  }
-
-  /** Starts a member for the first time, and resolves when it is ready. */
-  async launch(member: Member, state: 'new' | 'existing'): Promise<void> {
-    const { mixed, heartbeatMs, electionMs, flags = [], directory } = this.options;
-    const { listenPeerUrl, peerUrl, listenClientUrl } = member.address;
-    const initial = initialCluster(this.members.map(({ name, address }) => ({ name, ...address })));
-    const own = commandOf(mixed?.[this.members.indexOf(member)] ?? this.options.kind);
-    member.server = ServerProcess.prepare(this.network.command(member.name, own), {
-      name: member.name,
-      dataDir: member.dataDir,
+  constructor(options: ClusterOptions) {
+    const { heartbeatMs, electionMs, peerTls = false, flags = [], network, directory } = options;
+    const timing = [`--heartbeat-interval=${heartbeatMs}`, `--election-timeout=${electionMs}`];
+    super([...timing, ...(peerTls ? ['--peer-auto-tls'] : []), ...flags], {
+      network,
+      peerScheme: peerTls ? 'https' : 'http',
+      quorate: quorateCommand(),
       readyTimeoutMs: READY_MS,
-      logPath: join(directory, `${member.name}.log`),
-      env: own.kind === 'quorate' ? member.clock.env : {},
-      member: { clientUrl: listenClientUrl, peerUrl, listenPeerUrl, initialCluster: initial, state },
-      flags: [
-        `--heartbeat-interval=${heartbeatMs}`,
-        `--election-timeout=${electionMs}`,
-        ...(this.options.peerTls === true ? ['--peer-auto-tls'] : []),
-        ...flags,
-      ],
+      logDir: directory,
     });
-    await member.server.restart();
-    const { header } = await member.client.status({ timeoutMs: 10_000 });
-    member.id = header.member_id;
+    this.options = options;
+  }
+
+  start(): Promise<this> {
+    const { members, kind, smallVolume } = this.options;
+    const mountPoint = join(this.root, 'volume');
+    return this.bootstrap(async () => {
+      if (smallVolume === true) this.#volume = SmallVolume.mount(mountPoint);
+      const kinds = Array.from({ length: members }, (_, at) => this.#mixedCommand(`m${at + 1}`)?.kind ?? kind);
+      await this.startInitialMembers(kinds, (member) => this.volumeOf(member) && join(mountPoint, 'data'));
+      await this.leader();
+    });
+  }
+
+  /** The volume of the member's data directory, if a fault can fill it. */
+  volumeOf({ name }: MemberIdentity): SmallVolume | undefined {
+    return name === 'm1' ? this.#volume : undefined;
+  }
+
+  clockOf({ name }: MemberIdentity): WallClock {
+    return new WallClock(join(this.root, `${name}-clock`));
   }
 
   /** Restarts a member that has exited, and resolves when it is ready. */
-  async restart(member: Member): Promise<void> {
-    member.paused = false;
-    await member.server?.restart();
+  restart(member: Member): Promise<void> {
+    this.paused.delete(member);
+    return member.server.restart();
   }
 
-  async kill(member: Member): Promise<void> {
-    member.paused = false;
-    await member.server?.kill();
+  kill(member: Member): Promise<void> {
+    this.paused.delete(member);
+    return member.server.kill();
   }
 
   pause(member: Member): void {
-    member.paused = true;
-    member.server?.signal('SIGSTOP');
+    this.paused.add(member);
+    member.server.signal('SIGSTOP');
   }
 
   resume(member: Member): void {
-    member.paused = false;
-    member.server?.signal('SIGCONT');
-  }
-
-  /** Stops a member permanently. */
-  async drop(member: Member): Promise<void> {
-    this.members.splice(this.members.indexOf(member), 1);
-    await member.stop();
-    await rm(member.dataDir, { recursive: true, force: true });
+    this.paused.delete(member);
+    member.server.signal('SIGCONT');
   }
 
   /** The leader of the highest term that any running member reports. Does not wait for one. */
   async probablyLeader(): Promise<Member | undefined> {
-    const results = await Promise.allSettled(this.running.map((member) => this.statusOf(member)));
+    const results = await Promise.allSettled(this.running.map(({ client }) => client.status({ timeoutMs: STATUS_MS })));
     const known = results.flatMap((result) =>
       result.status === 'fulfilled' && result.value.leader !== 0n ? [result.value] : [],
     );
-    const [newest] = known.sort((a, b) => Number(b.term - a.term));
+    const [newest] = known.sort((a, b) => Number(b.raftTerm - a.raftTerm));
     return this.running.find(({ id }) => id === newest?.leader);
-  }
-
-  protected async statusOf({ id, client }: Member): Promise<MemberStatus & { readonly term: bigint }> {
-    const { leader, raftTerm } = await client.status({ timeoutMs: STATUS_MS });
-    return { id, leader, term: raftTerm };
   }
 
   /** Sets what happens to bytes from any of `from` to any of `to`. */
@@ -192,15 +124,21 @@ export class FaultCluster extends Cluster<Member> {
     }
   }
 
-  async stop(): Promise<void> {
-    await Promise.all(this.members.map((member) => member.stop()));
-    await this.network.close();
-    await rm(this.#root, { recursive: true, force: true });
+  protected override setupOf(member: MemberIdentity, state: ClusterState): MemberSetup {
+    const { command, flags } = super.setupOf(member, state);
+    const env = member.kind === 'quorate' ? this.clockOf(member).env : {};
+    return { command: this.#mixedCommand(member.name) ?? command, flags, env };
   }
-}
 
-function commandOf(server: string): Command {
-  if (server === 'etcd')
-    return { kind: 'etcd', file: etcdToolPath('etcd'), args: ['--logger=zap', '--log-level=info'] };
-  return server === 'quorate' ? quorateCommand() : { kind: 'quorate', file: server, args: [] };
+  protected override removeData(): Promise<void> {
+    this.#volume?.remove();
+    return super.removeData();
+  }
+
+  #mixedCommand(name: string): Command | undefined {
+    const server = this.options.mixed?.[Number(name.slice(1)) - 1];
+    if (server === undefined) return undefined;
+    if (server === 'etcd') return etcdCommand();
+    return server === 'quorate' ? quorateCommand() : { kind: 'quorate', file: server, args: [] };
+  }
 }

@@ -91,7 +91,7 @@ export async function measureFailover(cluster: FaultCluster, signal: 'SIGTERM' |
   await sleep(BEFORE_MS);
   const term = writers.acknowledged.at(-1)?.term ?? 0n;
   const beganMs = performance.now();
-  leader.server?.signal(signal);
+  leader.server.signal(signal);
   let next: Acknowledged | undefined;
   while (next === undefined && performance.now() < beganMs + NEXT_TERM_MAX_MS) {
     await sleep(1);
@@ -100,7 +100,7 @@ export async function measureFailover(cluster: FaultCluster, signal: 'SIGTERM' |
   next = writers.acknowledged.find((ack) => ack.term > term);
   await sleep(AFTER_MS);
   await writers.stop();
-  await leader.server?.exited();
+  await leader.server.exited();
   await cluster.restart(leader);
   await cluster.leader();
   if (next === undefined)

@@ -12,7 +12,7 @@ import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import type { ServerKind } from '../support/server-process.ts';
 import { FaultCluster } from './cluster.ts';
 import { type Failover, measureFailover, formatFailovers } from './failover.ts';
-import { OpenNetwork } from './network/open-network.ts';
+import { OpenNetwork } from '../support/network/open-network.ts';
 
 const { values } = parseArgs({
   options: {
@@ -26,14 +26,14 @@ const { values } = parseArgs({
 
 async function measure(kind: ServerKind): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-hand-over-'));
-  const cluster = await FaultCluster.start({
+  const cluster = await new FaultCluster({
     kind,
     members: Number(values.members),
     network: new OpenNetwork(),
     heartbeatMs: Number(values['heartbeat-interval']),
     electionMs: Number(values['election-timeout']),
     directory,
-  });
+  }).start();
   try {
     for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
       const failovers: Failover[] = [];

@@ -96,7 +96,7 @@ async function play(
 ): Promise<Ledger> {
   const network = options.network === 'proxy' ? new ProxyNetwork(random, options.roundTripMs) : new NamespaceNetwork();
   const smallVolume = plan.steps.some(({ fault }) => fault === 'disk-full');
-  const cluster = await FaultCluster.start({ ...options, network, directory, smallVolume });
+  const cluster = await new FaultCluster({ ...options, network, directory, smallVolume }).start();
   const traffic = new Traffic(cluster, history, plan.seed * 1000 + plan.round, plan.compacts);
   try {
     await sleep(WARMUP_MS);

@@ -14,8 +14,8 @@ import { FaultCluster, type Member } from './cluster.ts';
 import { others } from './faults/fault.ts';
 import { measureFailover, median, formatFailovers } from './failover.ts';
 import { History } from './history.ts';
-import type { LinkCondition, Network } from './network/network.ts';
-import { OpenNetwork } from './network/open-network.ts';
+import type { LinkCondition, Network } from '../support/network/network.ts';
+import { OpenNetwork } from '../support/network/open-network.ts';
 import { ProxyNetwork } from './network/proxy-network.ts';
 
 const ELECTION_MS = 1000;
@@ -27,7 +27,7 @@ const KILLS = 3;
 withBundleForFile();
 
 function start(kind: ServerKind, network: Network, directory: string): Promise<FaultCluster> {
-  return FaultCluster.start({ kind, members: 3, network, heartbeatMs: 100, electionMs: ELECTION_MS, directory });
+  return new FaultCluster({ kind, members: 3, network, heartbeatMs: 100, electionMs: ELECTION_MS, directory }).start();
 }
 
 const KINDS = targetKinds();

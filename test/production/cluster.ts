@@ -2,6 +2,7 @@
 import * as grpc from '@grpc/grpc-js';
 import { CertificateFolder } from '../support/certificates.ts';
 import { Link, type LinkOptions } from '../support/network/link.ts';
+import { LinkedNetwork } from '../support/network/linked-network.ts';
 import { RawClient } from '../support/raw-client.ts';
 import type { ServerKind } from '../support/server-process.ts';
 import { type ClusterMember, TestCluster } from '../support/test-cluster.ts';
@@ -13,13 +14,20 @@ const FLAGS = ['--election-timeout=3000'];
 
 export class ProductionCluster {
   readonly members: TestCluster;
+  readonly peerLinks: readonly Link[];
   readonly #folder: CertificateFolder;
   readonly #credentials: grpc.ChannelCredentials;
   readonly #clients: RawClient[] = [];
   readonly #links: Link[] = [];
 
-  private constructor(members: TestCluster, folder: CertificateFolder, credentials: grpc.ChannelCredentials) {
+  private constructor(
+    members: TestCluster,
+    peerLinks: readonly Link[],
+    folder: CertificateFolder,
+    credentials: grpc.ChannelCredentials,
+  ) {
     this.members = members;
+    this.peerLinks = peerLinks;
     this.#folder = folder;
     this.#credentials = credentials;
   }
@@ -41,9 +49,10 @@ export class ProductionCluster {
         `--${side}client-cert-auth`,
       ]);
       const credentials = grpc.credentials.createSsl(Buffer.from(authority.cert), Buffer.from(key), Buffer.from(cert));
-      const options = { peerScheme: 'https', credentials, link, readyTimeoutMs: WAIT_MS } as const;
+      const network = new LinkedNetwork(link);
+      const options = { peerScheme: 'https', credentials, network, readyTimeoutMs: WAIT_MS } as const;
       const members = await TestCluster.start(kinds, [...FLAGS, ...tls, ...flags], options);
-      return new ProductionCluster(members, folder, credentials);
+      return new ProductionCluster(members, network.links, folder, credentials);
     } catch (error) {
       folder.remove();
       throw error;

@@ -227,7 +227,7 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
     it('a watch stays open while 3,000 requests on its connection time out during quorum loss', async () => {
       const client = cluster().connect(await cluster().leader());
       const { stream } = await openWatch(client, { key: 'outage' });
-      const { peerLinks } = cluster().members;
+      const { peerLinks } = cluster();
       for (const link of peerLinks) link.set({ blocked: 'hold' });
       const read = () => client.range({ key: 'outage' }, { timeoutMs: 1000 }).catch((error: unknown) => error);
       const results = await burst(3000, read);

@@ -9,6 +9,7 @@ import { commandWords } from '../../scripts/cluster/command-words.ts';
 import { type Command, type ServerOptions, ServerProcess } from './server-process.ts';
 
 const REPO = join(dirname(fileURLToPath(import.meta.url)), '../..');
+export const KEEP_ALARMS = '--auto-disarm=false';
 
 /**
  * The command that starts quorate: QUORATE_COMMAND if set, otherwise the sources. The variable holds space-separated
@@ -26,7 +27,7 @@ export function quorateCommand(): Command {
  */
 export function startQuorate(options: ServerOptions = {}, command?: Command): Promise<ServerProcess> {
   if (command !== undefined) return ServerProcess.start(command, options);
-  const flags = ['--auto-disarm=false', ...(options.flags ?? [])];
+  const flags = [KEEP_ALARMS, ...(options.flags ?? [])];
   return ServerProcess.start(quorateCommand(), { ...options, flags });
 }
 

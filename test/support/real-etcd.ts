@@ -57,8 +57,11 @@ export async function fetchEtcd35(): Promise<Command> {
   return { kind: 'etcd', file: join(FETCHED_ETCD_DIR, 'etcd'), args: [] };
 }
 
+/** The flags under the names that the installed etcd accepts. */
+export function etcdFlags(flags: readonly string[]): readonly string[] {
+  return etcdIsAtLeast('3.6') ? currentFlags(flags) : flags;
+}
+
 export function startEtcd(options: ServerOptions = {}): Promise<ServerProcess> {
-  const { flags = [] } = options;
-  const current = etcdIsAtLeast('3.6') ? currentFlags(flags) : flags;
-  return ServerProcess.start(etcdCommand(), { ...options, flags: current });
+  return ServerProcess.start(etcdCommand(), { ...options, flags: etcdFlags(options.flags ?? []) });
 }

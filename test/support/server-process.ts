@@ -17,9 +17,9 @@ export interface ServerOptions {
   readonly name?: string;
   /** Its addresses and its cluster. Default: a single member on free ports. */
   readonly member?: Partial<Omit<MemberConfig, 'name' | 'dataDir'>>;
-  readonly readyTimeoutMs?: number;
+  readonly readyTimeoutMs?: number | undefined;
   /** Everything that the process writes is appended here, over all its restarts. */
-  readonly logPath?: string;
+  readonly logPath?: string | undefined;
   /** Uses an https client URL. `flags` must name the certificate. */
   readonly isSecure?: boolean;
 }
@@ -71,15 +71,20 @@ export class ServerProcess {
 
   /** A server that does not run yet: restart() starts it. `member` or `flags` must name its addresses. */
   static prepare(command: Command, options: ServerOptions & { readonly dataDir: string }): ServerProcess {
-    return new ServerProcess(command, options, options.dataDir, [0, 0]);
+    const portOf = (url: string | undefined): number => (url === undefined ? 0 : Number(new URL(url).port));
+    const { clientUrl, peerUrl } = options.member ?? {};
+    return new ServerProcess(command, options, options.dataDir, [portOf(clientUrl), portOf(peerUrl)]);
   }
 
   get clientUrl(): string {
-    return `${this.#options.isSecure === true ? 'https' : 'http'}://127.0.0.1:${this.clientPort}`;
+    return (
+      this.#options.member?.clientUrl ??
+      `${this.#options.isSecure === true ? 'https' : 'http'}://127.0.0.1:${this.clientPort}`
+    );
   }
 
   get endpoint(): string {
-    return `127.0.0.1:${this.clientPort}`;
+    return new URL(this.clientUrl).host;
   }
 
   get pid(): number | undefined {

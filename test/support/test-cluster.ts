@@ -1,38 +1,54 @@
 import type { ChannelCredentials } from '@grpc/grpc-js';
+import { mkdirSync, mkdtempSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { initialCluster } from '../../scripts/cluster/member-process.ts';
 import { Cluster, type MemberStatus } from './cluster.ts';
-import { freePort } from './free-port.ts';
-import { Link, type LinkOptions } from './network/link.ts';
-import { startQuorate } from './quorate-process.ts';
+import type { Address, Network } from './network/network.ts';
+import { OpenNetwork } from './network/open-network.ts';
+import { KEEP_ALARMS, quorateCommand } from './quorate-process.ts';
 import { RawClient } from './raw-client.ts';
-import { startEtcd } from './real-etcd.ts';
-import type { Command, ServerKind, ServerProcess } from './server-process.ts';
+import { etcdCommand, etcdFlags } from './real-etcd.ts';
+import { type Command, type ServerKind, ServerProcess } from './server-process.ts';
 import { until } from './until.ts';
 import { text } from './values.ts';
-
-export interface ClusterMember {
-  readonly server: ServerProcess;
-  readonly client: RawClient;
-  readonly name: string;
-  readonly peerUrl: string;
-  readonly id: bigint;
-}
 
 export interface MemberIdentity {
   readonly kind: ServerKind;
   readonly name: string;
   readonly peerUrl: string;
+  readonly address: Address;
 }
+
+export interface ClusterMember extends MemberIdentity {
+  kind: ServerKind;
+  server: ServerProcess;
+  /** Bypasses the network's faults. */
+  readonly client: RawClient;
+  /** 0 until launch() has completed. */
+  id: bigint;
+}
+
+/** How the process of a member is started. */
+export interface MemberSetup {
+  readonly command: Command;
+  readonly flags: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+}
+
+export type ClusterState = 'new' | 'existing';
 
 export interface ClusterOptions {
   /** With https, the flags must name the certificates. */
   readonly peerScheme?: 'http' | 'https';
-  /** Client URLs are https, and the members' clients use these. The flags must name the certificates. */
+  /** Likewise. Default: https if there are `credentials`. */
+  readonly clientScheme?: 'http' | 'https';
+  /** For the members' clients. */
   readonly credentials?: ChannelCredentials;
-  /** The network between the members. Default: direct connections. */
-  readonly link?: LinkOptions;
+  /** The cluster closes it when it stops. Default: direct connections. */
+  readonly network?: Network;
   /** Applies to each start of a member. */
   readonly readyTimeoutMs?: number;
   /** Each member appends its output to NAME.log here. */
@@ -42,87 +58,94 @@ export interface ClusterOptions {
   /** Flags for members of one kind. */
   readonly flagsOf?: (kind: ServerKind) => readonly string[];
   /** Creates and returns the data directory of an initial member. The caller removes it. */
-  readonly prepare?: (identity: MemberIdentity, initialCluster: string) => Promise<string | undefined>;
+  readonly prepare?: (
+    identity: MemberIdentity,
+    initialCluster: string,
+  ) => Promise<string | undefined> | string | undefined;
 }
 
-/** A cluster of quorate and etcd processes on loopback. */
+/**
+ * A cluster of quorate and etcd processes. Tests call start(). A campaign extends the class, and overrides setupOf() to
+ * give each member its own command, flags or environment.
+ */
 export class TestCluster extends Cluster<ClusterMember> {
   readonly members: ClusterMember[] = [];
+  readonly network: Network;
+  /** Holds the data directories. stop() removes it. */
+  protected readonly root = mkdtempSync(join(tmpdir(), 'quorate-cluster-'));
   readonly #flags: readonly string[];
   readonly #options: ClusterOptions;
-  /** By advertised peer URL: the link behind it, and the URL on which the member listens. */
-  readonly #links = new Map<string, { readonly link: Link; readonly listenPeerUrl: string }>();
+  /** By name. Includes members that are still starting, and so are not in `members` yet. */
+  readonly #created = new Map<string, ClusterMember>();
+  /** The addresses from newPeerUrl() that no member has yet, by peer URL. */
+  readonly #reserved = new Map<string, Address>();
   #names = 0;
   #metadata: Readonly<Record<string, string>> = {};
 
-  private constructor(flags: readonly string[], options: ClusterOptions) {
+  protected constructor(flags: readonly string[], options: ClusterOptions) {
     super();
     this.#flags = flags;
     this.#options = options;
+    this.network = options.network ?? new OpenNetwork();
   }
 
-  static async start(
+  static start(
     kinds: readonly ServerKind[],
     flags: readonly string[] = [],
     options: ClusterOptions = {},
   ): Promise<TestCluster> {
     const cluster = new TestCluster(flags, options);
-    const initialMembers: MemberIdentity[] = [];
-    for (const kind of kinds) initialMembers.push(await cluster.#newInitialMember(kind));
-    const initial = initialCluster(initialMembers);
-    return cluster.bootstrap(async () => {
-      const started = await Promise.allSettled(
-        initialMembers.map(async (identity) => {
-          const dataDir = await options.prepare?.(identity, initial);
-          return cluster.#start(identity, initial, 'new', dataDir);
-        }),
-      );
-      for (const result of started) if (result.status === 'fulfilled') cluster.members.push(result.value);
-      const failed = started.find((result) => result.status === 'rejected');
-      if (failed !== undefined) throw failed.reason;
-    });
+    return cluster.bootstrap(() => cluster.startInitialMembers(kinds, options.prepare));
   }
 
   async stop(): Promise<void> {
-    for (const { client } of this.members) client.close();
-    await Promise.all(this.members.map(({ server }) => server.stop()));
-    await Promise.all(this.peerLinks.map((link) => link.close()));
+    await Promise.all([...this.#created.values()].map(stopMember));
+    await this.network.close();
+    await this.removeData();
   }
 
   /** A peer URL for a member that is yet to be added. */
   async newPeerUrl(): Promise<string> {
-    const urlOf = (port: number): string => `${this.#options.peerScheme ?? 'http'}://127.0.0.1:${port}`;
-    const port = await freePort();
-    if (this.#options.link === undefined) return urlOf(port);
-    const link = await Link.open(port, this.#options.link);
-    this.#links.set(urlOf(link.port), { link, listenPeerUrl: urlOf(port) });
-    return urlOf(link.port);
+    const address = await this.#place(`m${this.#names + 1}`);
+    this.#reserved.set(address.peerUrl, address);
+    return address.peerUrl;
   }
 
-  /** One for each member, with the connections that the others open to it. */
-  get peerLinks(): Link[] {
-    return [...this.#links.values()].map(({ link }) => link);
-  }
-
-  /** Starts a member that has already been added. */
+  /** Starts a member that has already been added. It enters `members` once it serves. */
   async join(kind: ServerKind, peerUrl: string, dataDirOf?: (name: string) => string): Promise<ClusterMember> {
-    const identity: MemberIdentity = { kind, name: `m${++this.#names}`, peerUrl };
-    const known = this.members.map(({ name, peerUrl: url }) => ({ name, peerUrl: url }));
-    const member = await this.#start(
-      identity,
-      initialCluster([...known, identity]),
-      'existing',
-      dataDirOf?.(identity.name),
-    );
+    const identity = await this.#identify(kind, peerUrl);
+    const member = this.create(identity, [...this.members, identity], 'existing', dataDirOf?.(identity.name));
+    await this.launch(member);
     this.members.push(member);
     return member;
   }
 
-  /** Stops a member and removes it from `members`. */
+  /** Like join(), but the member enters `members` at once, so that faults can hit its start. The caller starts it. */
+  async enlist(kind: ServerKind, peerUrl: string): Promise<ClusterMember> {
+    const identity = await this.#identify(kind, peerUrl);
+    const member = this.create(identity, [...this.members, identity], 'existing');
+    this.members.push(member);
+    return member;
+  }
+
+  /** Makes a stopped member start from now on as a `kind` server that joins the present members. */
+  reconfigure(member: ClusterMember, kind = member.kind): void {
+    member.kind = kind;
+    member.server = this.#process(member, this.members, 'existing', member.server.dataDir);
+  }
+
+  /** Starts a member, and reads its ID. */
+  async launch(member: ClusterMember): Promise<void> {
+    await member.server.restart();
+    await member.client.ready();
+    member.id = await this.#idOf(member);
+  }
+
+  /** Stops a member, removes it from `members`, and deletes its data unless the caller supplied the directory. */
   async drop(member: ClusterMember): Promise<void> {
     this.members.splice(this.members.indexOf(member), 1);
-    member.client.close();
-    await member.server.stop();
+    await stopMember(member);
+    await rm(join(this.root, member.name), { recursive: true, force: true });
   }
 
   /** Makes all clients send this token from now on, or none if it is undefined. */
@@ -158,36 +181,100 @@ export class TestCluster extends Cluster<ClusterMember> {
     return Promise.all(this.running.map(async ({ client }) => (await client.hashKv(revision)).hash));
   }
 
-  async #newInitialMember(kind: ServerKind): Promise<MemberIdentity> {
-    return { kind, name: `m${++this.#names}`, peerUrl: await this.newPeerUrl() };
+  protected setupOf({ kind }: MemberIdentity, _state: ClusterState): MemberSetup {
+    const { quorate, flagsOf } = this.#options;
+    const flags = [...this.#flags, ...(flagsOf?.(kind) ?? [])];
+    if (kind === 'etcd') return { command: etcdCommand(), flags: etcdFlags(flags) };
+    return quorate ? { command: quorate, flags } : { command: quorateCommand(), flags: [KEEP_ALARMS, ...flags] };
   }
 
-  async #start(
-    { kind, name, peerUrl }: MemberIdentity,
-    initial: string,
-    state: 'new' | 'existing',
+  protected connect({ address }: MemberIdentity): RawClient {
+    return new RawClient(address.directEndpoint, {}, this.#options.credentials);
+  }
+
+  /** Runs after all members have stopped. */
+  protected removeData(): Promise<void> {
+    return rm(this.root, { recursive: true, force: true });
+  }
+
+  protected async startInitialMembers(
+    kinds: readonly ServerKind[],
+    prepare?: ClusterOptions['prepare'],
+  ): Promise<void> {
+    const identities = await this.allocate(kinds);
+    const starts = identities.map(async (identity) => {
+      const member = this.create(identity, identities, 'new', await prepare?.(identity, initialCluster(identities)));
+      await this.launch(member);
+      return member;
+    });
+    // After a failure, no member may start later than stop() runs.
+    await Promise.allSettled(starts);
+    this.members.push(...(await Promise.all(starts)));
+  }
+
+  /** Names and addresses for initial members. */
+  protected async allocate(kinds: readonly ServerKind[]): Promise<MemberIdentity[]> {
+    const identities: MemberIdentity[] = [];
+    for (const kind of kinds) identities.push(await this.#identify(kind, await this.newPeerUrl()));
+    return identities;
+  }
+
+  /** A member that does not run yet. `initial` becomes its --initial-cluster. */
+  protected create(
+    identity: MemberIdentity,
+    initial: readonly MemberIdentity[],
+    state: ClusterState,
     dataDir?: string,
-  ): Promise<ClusterMember> {
-    const flags = [...this.#flags, ...(this.#options.flagsOf?.(kind) ?? [])];
-    const { readyTimeoutMs, logDir, credentials } = this.#options;
-    const listenPeerUrl = this.#links.get(peerUrl)?.listenPeerUrl ?? peerUrl;
-    const options = {
-      name,
-      member: { peerUrl, listenPeerUrl, initialCluster: initial, state },
-      isSecure: credentials !== undefined,
-      flags,
-      ...(readyTimeoutMs !== undefined && { readyTimeoutMs }),
-      ...(logDir !== undefined && { logPath: join(logDir, `${name}.log`) }),
-      ...(dataDir !== undefined && { dataDir }),
+  ): ClusterMember {
+    const ownDir = join(this.root, identity.name);
+    if (dataDir === undefined) mkdirSync(ownDir, { mode: 0o700 });
+    const server = this.#process(identity, initial, state, dataDir ?? ownDir);
+    const member = { ...identity, server, client: this.connect(identity), id: 0n };
+    member.client.metadata = this.#metadata;
+    this.#created.set(member.name, member);
+    return member;
+  }
+
+  async #identify(kind: ServerKind, peerUrl: string): Promise<MemberIdentity> {
+    const name = `m${++this.#names}`;
+    const address = this.#reserved.get(peerUrl) ?? { ...(await this.#place(name)), peerUrl, listenPeerUrl: peerUrl };
+    this.#reserved.delete(peerUrl);
+    return { kind, name, peerUrl, address };
+  }
+
+  async #place(name: string): Promise<Address> {
+    const { credentials, peerScheme = 'http', clientScheme = credentials ? 'https' : 'http' } = this.#options;
+    const address = await this.network.place(name, () => this.#created.get(name)?.server.pid);
+    return {
+      ...address,
+      peerUrl: address.peerUrl.replace('http', peerScheme),
+      listenPeerUrl: address.listenPeerUrl.replace('http', peerScheme),
+      listenClientUrl: address.listenClientUrl.replace('http', clientScheme),
     };
-    const server = await (kind === 'etcd' ? startEtcd(options) : startQuorate(options, this.#options.quorate));
-    const client = new RawClient(server.endpoint, {}, credentials);
-    client.metadata = this.#metadata;
-    return { server, client, name, peerUrl, id: await this.#idOf(client, peerUrl) };
+  }
+
+  #process(
+    identity: MemberIdentity,
+    initial: readonly MemberIdentity[],
+    state: ClusterState,
+    dataDir: string,
+  ): ServerProcess {
+    const { name, address } = identity;
+    const { listenClientUrl: clientUrl, peerUrl, listenPeerUrl } = address;
+    const { readyTimeoutMs, logDir } = this.#options;
+    const { command, ...setup } = this.setupOf(identity, state);
+    return ServerProcess.prepare(this.network.command(name, command), {
+      ...setup,
+      name,
+      dataDir,
+      readyTimeoutMs,
+      logPath: logDir && join(logDir, `${name}.log`),
+      member: { clientUrl, peerUrl, listenPeerUrl, initialCluster: initialCluster(initial), state },
+    });
   }
 
   /** A new member may not accept the token yet, so a peer reports its ID. */
-  async #idOf(client: RawClient, peerUrl: string): Promise<bigint> {
+  async #idOf({ client, peerUrl }: ClusterMember): Promise<bigint> {
     const [other] = this.members;
     if (other === undefined || !('token' in this.#metadata)) return (await client.status()).header.member_id;
     const { members } = await other.client.memberList();
@@ -195,6 +282,11 @@ export class TestCluster extends Cluster<ClusterMember> {
     if (self === undefined) throw new Error(`no member at ${peerUrl}`);
     return self.ID;
   }
+}
+
+function stopMember({ client, server }: ClusterMember): Promise<void> {
+  client.close();
+  return server.stop();
 }
 
 async function atRevision(client: RawClient, revision: bigint): Promise<void> {

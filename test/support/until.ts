@@ -26,6 +26,13 @@ export async function until(
   }
 }
 
+/** Repeats `attempt` until it does not throw, and returns its result. */
+export async function eventually<T>(what: string, attempt: () => Promise<T>, timeoutMs = WAIT_MS): Promise<T> {
+  const results: T[] = [];
+  await until(what, async () => results.push(await attempt()) > 0, timeoutMs);
+  return results[0] as T;
+}
+
 /**
  * Lets sockets within this process deliver what was sent, where no event marks the arrival. It counts event-loop
  * iterations: after a stall, a single sleep would end before any socket is read.

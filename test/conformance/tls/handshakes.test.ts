@@ -8,7 +8,6 @@ import { sendBadCertificate } from '#adapters/platform/tls/refusal-alert.ts';
 import { type Authority, CertificateFolder, type Issued } from '../../support/certificates.ts';
 import { lacks, program } from '../../support/needs.ts';
 import { describeSecureServers } from '../../support/secure-server.ts';
-import { WAIT_MS } from '../../support/until.ts';
 
 const SECOND = 1 / 86_400;
 const folder = new CertificateFolder();
@@ -101,7 +100,8 @@ describeSecureServers(
       await new Promise((resolve) => socket.on('close', resolve));
       const heldMs = performance.now() - startMs;
       expect(heldMs).toBeGreaterThan(4500);
-      expect(heldMs).toBeLessThan(WAIT_MS);
+      // The client port's timeout is 10 s.
+      expect(heldMs).toBeLessThan(10_000);
     });
 
     test('a bad_certificate alert from a peer is logged', async () => {

@@ -1,7 +1,7 @@
 import type { SeededRandom } from '#core/base/random.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import type { FaultCluster, Member } from '../cluster.ts';
-import type { Network } from '../network/network.ts';
+import type { Network } from '../../support/network/network.ts';
 
 /** The context in which a fault is injected. */
 export interface FaultContext {

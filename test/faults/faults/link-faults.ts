@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Member } from '../cluster.ts';
-import { CLEAR, CLIENTS, type LinkCondition } from '../network/network.ts';
+import { CLEAR, CLIENTS, type LinkCondition } from '../../support/network/network.ts';
 import { type Environment, type Fault, minority, named, others, type FaultContext, victim } from './fault.ts';
 
 function needs(...conditions: (keyof LinkCondition)[]): (environment: Environment) => string | undefined {

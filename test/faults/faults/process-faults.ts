@@ -82,7 +82,7 @@ export const handOver: Fault = {
     const untilMs = performance.now() + forMs;
     do {
       const leader = await cluster.probablyLeader();
-      const candidates = cluster.running.filter((member) => member !== leader && !member.paused);
+      const candidates = cluster.running.filter((member) => member !== leader && !cluster.paused.has(member));
       const next = candidates[random.below(Math.max(1, candidates.length))];
       if (leader !== undefined && next !== undefined) {
         note(`${leader.name} transfers leadership to ${next.name}`);
@@ -100,8 +100,8 @@ export const rollingRestart: Fault = {
   async make({ cluster, note }) {
     for (const member of cluster.members) {
       note(`SIGTERM ${member.name}`);
-      member.server?.signal('SIGTERM');
-      const stopped = await Promise.race([member.server?.exited().then(() => true), sleep(STOP_MS, false)]);
+      member.server.signal('SIGTERM');
+      const stopped = await Promise.race([member.server.exited().then(() => true), sleep(STOP_MS, false)]);
       if (stopped === false) throw new Error(`${member.name} has not exited ${STOP_MS} ms after SIGTERM`);
       await cluster.restart(member);
       await cluster.leader();
@@ -114,15 +114,16 @@ export const diskFull: Fault = {
   takesMembers: true,
   missing: () => smallVolumesMissing(),
   async make({ cluster, note, forMs }) {
-    const member = cluster.members.find(({ volume }) => volume !== undefined);
+    const member = cluster.members.find((each) => cluster.volumeOf(each));
+    const volume = member && cluster.volumeOf(member);
     // The member may have been replaced by one without a small volume.
-    if (member?.volume === undefined) return;
+    if (member === undefined || volume === undefined) return;
     note(`the disk of ${member.name} is full`);
-    member.volume.fill();
+    volume.fill();
     await sleep(forMs);
-    const survived = member.running;
+    const survived = member.server.running;
     note(survived ? `${member.name} kept running` : `${member.name} exited`);
-    member.volume.release();
+    volume.release();
     if (!survived) await cluster.restart(member);
     // A concurrent link fault can make this fail. The round clears the alarms again at its end.
     await disarm(cluster, 2000).catch(() => note('an alarm could not be cleared'));
@@ -145,9 +146,9 @@ export const clockStep: Fault = {
       const member = await victim(scene);
       const offsetMs = STEPS_MS[random.below(STEPS_MS.length)] as number;
       note(`the wall clock of ${member.name} jumps by ${offsetMs / 1000} s`);
-      member.clock.set(offsetMs);
+      cluster.clockOf(member).set(offsetMs);
       await sleep(forMs / 3);
     }
-    for (const { clock } of cluster.members) clock.reset();
+    for (const member of cluster.members) cluster.clockOf(member).reset();
   },
 };

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import type { Command } from '../../support/server-process.ts';
-import { type Address, CLIENTS, type LinkCondition, type Network } from './network.ts';
+import { type Address, CLIENTS, type LinkCondition, type Network } from '../../support/network/network.ts';
 
 export const NAMESPACE_CONDITIONS: ReadonlySet<keyof LinkCondition> = new Set(['blocked', 'bytesPerSecond']);
 const PEER_PORT = 2380;

@@ -5,7 +5,7 @@ import { freePort } from '../../support/free-port.ts';
 import { Flow } from '../../support/network/flow.ts';
 import type { Command } from '../../support/server-process.ts';
 import { dialerOf } from './dialer.ts';
-import { type Address, CLIENTS, type LinkCondition, type Network } from './network.ts';
+import { type Address, CLIENTS, type LinkCondition, type Network } from '../../support/network/network.ts';
 
 export const PROXY_CONDITIONS: ReadonlySet<keyof LinkCondition> = new Set([
   'blocked',

@@ -5,10 +5,11 @@ import { pick } from '../../support/pick.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { etcdBinDir, etcdIsAtLeast, NO_ETCD } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
+import { eventually } from '../../support/until.ts';
 import type { FaultType, Round } from '../campaign.ts';
 import { hold } from '../checks/violation.ts';
 import { saveSnapshot } from '../initial-snapshot.ts';
-import { Fleet } from './fleet.ts';
+import { Fleet, TIMEOUT_MS } from './fleet.ts';
 import { INITIAL_MEMBERS, NEEDS_ETCD, type StepName, STEPS } from './steps.ts';
 import { Traffic } from './traffic.ts';
 
@@ -67,7 +68,7 @@ export class OperatorFaults implements FaultType {
         } finally {
           kills += await killer.stop();
         }
-        await Promise.all(fleet.seats.map((seat) => fleet.serve(seat)));
+        await Promise.all(fleet.members.map((member) => fleet.serve(member)));
         await expectAgreement(fleet, traffic);
         note(`${name}: all have the same data`);
       }
@@ -159,15 +160,15 @@ async function expectAgreement(fleet: Fleet, traffic: Traffic): Promise<void> {
   for (;;) {
     try {
       const revisions = await Promise.all(
-        fleet.seats.map(
+        fleet.members.map(
           async ({ client }) => (await client.range({ key: 'any' }, { timeoutMs: 5000 })).header.revision,
         ),
       );
       const revision = revisions.reduce((a, b) => (a < b ? a : b));
       const hashResponses = await Promise.all(
-        fleet.seats.map(({ client }) => client.hashKv(revision, { timeoutMs: 60_000 })),
+        fleet.members.map(({ client }) => client.hashKv(revision, { timeoutMs: 60_000 })),
       );
-      const hashes = fleet.seats.map(({ name, kind }, i) => `${name} (${kind}) ${hashResponses[i]?.hash}`);
+      const hashes = fleet.members.map(({ name, kind }, i) => `${name} (${kind}) ${hashResponses[i]?.hash}`);
       hold(
         new Set(hashResponses.map(({ hash }) => hash)).size === 1,
         'HashKV',
@@ -180,9 +181,9 @@ async function expectAgreement(fleet: Fleet, traffic: Traffic): Promise<void> {
       await sleep(500);
     }
   }
-  for (const { name, kind, client } of fleet.seats) {
+  for (const { name, kind, client } of fleet.members) {
     const before = traffic.acknowledged;
-    const missing = await fleet.ask('reading the acknowledged writes', () => traffic.missing(client));
+    const missing = await eventually('reading the acknowledged writes', () => traffic.missing(client), TIMEOUT_MS);
     hold(
       missing.length === 0,
       'an acknowledged write is lost',

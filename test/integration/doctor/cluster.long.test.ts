@@ -121,6 +121,7 @@ describe('doctor', { concurrent: true }, () => {
 
   test('passes a mixed cluster, warns that the backup stops under an etcd leader, and reports an unreachable advertised URL', async (context) => {
     const {
+      cluster,
       members: [m1, m2, m3],
     } = await start(context, ['quorate', 'quorate', 'etcd']);
     const { version } = await m3.client.status();

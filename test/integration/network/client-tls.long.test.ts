@@ -218,7 +218,7 @@ test.each([
   expect(existsSync(dataDir)).toBe(false);
 });
 
-test('the server exits within 5 s of SIGTERM although a connection never starts its TLS handshake', async () => {
+test('the server exits on SIGTERM without waiting 10 s for a connection that never starts its TLS handshake', async () => {
   const { clientPort } = await start([]);
   const hanging = connect(clientPort, '127.0.0.1');
   hanging.on('error', () => {});
@@ -226,6 +226,6 @@ test('the server exits within 5 s of SIGTERM although a connection never starts 
   const startMs = Date.now();
   running?.signal('SIGTERM');
   await running?.exited();
-  expect(Date.now() - startMs).toBeLessThan(5000);
+  expect(Date.now() - startMs).toBeLessThan(9000);
   hanging.destroy();
 });

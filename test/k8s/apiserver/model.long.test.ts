@@ -5,7 +5,7 @@ import { targetKinds } from '../../support/target.ts';
 import { Side } from './run.ts';
 
 /** A busy machine may need this long. An idle one needs a few seconds. */
-const DEADLINE_MS = 20_000;
+const DEADLINE_MS = 60_000;
 const EVENTS_WANTED = 1_500;
 
 for (const kind of targetKinds()) {

@@ -1,7 +1,7 @@
-import type { LinkCondition } from '../../support/network/flow.ts';
-import type { Command } from '../../support/server-process.ts';
+import type { LinkCondition } from './flow.ts';
+import type { Command } from '../server-process.ts';
 
-export { CLEAR, type LinkCondition } from '../../support/network/flow.ts';
+export { CLEAR, type LinkCondition } from './flow.ts';
 
 /** The addresses of a member. */
 export interface Address {

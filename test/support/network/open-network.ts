@@ -1,8 +1,8 @@
-import { freePort } from '../../support/free-port.ts';
-import type { Command } from '../../support/server-process.ts';
+import { freePort } from '../free-port.ts';
+import type { Command } from '../server-process.ts';
 import type { Address, LinkCondition, Network } from './network.ts';
 
-/** Direct connections without faults, for measurements. */
+/** Direct connections without faults. */
 export class OpenNetwork implements Network {
   readonly kind = 'open';
   readonly conditions: ReadonlySet<keyof LinkCondition> = new Set();
