@@ -6,6 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '#core/base/random.ts';
+import { until } from '../support/until.ts';
 import type { FaultType, Round } from './campaign.ts';
 import { checkResponses } from './checks/responses.ts';
 import { checkCompactions } from './checks/compactions.ts';
@@ -36,6 +37,8 @@ export interface ClusterFaultOptions extends Pick<
   readonly only?: readonly string[] | undefined;
   /** Faults per round. */
   readonly steps?: number;
+  /** After the faults, the clients continue until this is true. A slow machine then checks as much as a fast one. */
+  readonly isEnough?: (history: History) => boolean;
 }
 
 export interface RoundReport {
@@ -46,6 +49,7 @@ export interface RoundReport {
 }
 
 const WARMUP_MS = 700;
+const WARMUP_REQUESTS = 100;
 const RECOVERY_MS = 60_000;
 
 export class ClusterFaults implements FaultType {
@@ -100,6 +104,7 @@ async function play(
   const traffic = new Traffic(cluster, history, plan.seed * 1000 + plan.round, plan.compacts);
   try {
     await sleep(WARMUP_MS);
+    await until('the first requests', () => outcomes(history).ok >= WARMUP_REQUESTS, RECOVERY_MS);
     for (const step of plan.steps) {
       await injectFaults(step, cluster, note);
       await sleep(step.restMs);
@@ -108,6 +113,7 @@ async function play(
     note('the faults have ended');
     await cluster.leader(RECOVERY_MS);
     note('all members have the same leader');
+    await until('enough requests', () => options.isEnough?.(history) ?? true, RECOVERY_MS);
     await traffic.stopWorkers();
     await disarm(cluster, RECOVERY_MS);
     const revision = await expectHealthy(cluster, history, RECOVERY_MS);

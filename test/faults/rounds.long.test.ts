@@ -2,8 +2,10 @@
 import { describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
 import { runCampaign } from './campaign.ts';
+import { checkCompactions } from './checks/compactions.ts';
 import { faultNamed } from './faults/all.ts';
 import { namespacesMissing } from './network/namespaces.ts';
+import type { History } from './history.ts';
 import { planRound } from './plan.ts';
 import { ClusterFaults, type ClusterFaultOptions, type RoundReport } from './round.ts';
 import { lacks } from '../support/needs.ts';
@@ -32,17 +34,14 @@ test('the same seed gives the same fault plan, and every fault occurs before any
   expect(dealt.toSorted()).toEqual(faults.map(({ name }) => name).toSorted());
 });
 
-describe('a three-member cluster stays linearizable and recovers', { timeout: 120_000 }, () => {
+describe('a three-member cluster stays linearizable and recovers', { timeout: 240_000 }, () => {
   test('after a killed member and one-way link failures', async () => {
     expectWork(await run(1, ['kill', 'one-way']));
   });
 
   test('after a member is replaced while a client compacts', async () => {
-    const report = await run(2, ['replace-member']);
-    expectWork(report);
-    // On a busy machine there are fewer.
-    expect(report.checked['compactions']).toBeGreaterThan(2);
-    expect(report.checked['past']).toBeGreaterThan(10);
+    const isEnough = (history: History): boolean => history.compactions.length > 2 && checkCompactions(history) > 10;
+    expectWork(await run(2, ['replace-member'], { isEnough }));
   });
 
   test('after a member is re-added at the same address, with peer TLS behind proxies', async () => {

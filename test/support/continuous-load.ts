@@ -60,6 +60,10 @@ export class ContinuousLoad {
     this.#watching = Promise.all(this.#watchers.map((watcher) => watcher.run()));
   }
 
+  get reads(): number {
+    return this.#reads;
+  }
+
   get writes(): number {
     return this.#acknowledged.size;
   }

@@ -112,14 +112,17 @@ describeSecureServers(
         .toMatch(/"error":"remote error: tls: bad certificate"/);
     });
 
-    test.skipIf(lacks(program('openssl')))('the server logs the alert of a client that rejects its certificate', async () => {
-      const connected = rig().peerUrl.replace('https://', '');
-      const stranger = await folder.authority('stranger');
-      const options = ['-connect', connected, '-CAfile', stranger.caFile, '-verify_return_error', '-tls1_2'];
-      spawnSync('openssl', ['s_client', ...options], { input: '' });
-      await expect
-        .poll(() => rig().rejected('peer').join('\n'))
-        .toMatch(/"error":"remote error: tls: unknown certificate authority"/);
-    });
+    test.skipIf(lacks(program('openssl')))(
+      'the server logs the alert of a client that rejects its certificate',
+      async () => {
+        const connected = rig().peerUrl.replace('https://', '');
+        const stranger = await folder.authority('stranger');
+        const options = ['-connect', connected, '-CAfile', stranger.caFile, '-verify_return_error', '-tls1_2'];
+        spawnSync('openssl', ['s_client', ...options], { input: '' });
+        await expect
+          .poll(() => rig().rejected('peer').join('\n'))
+          .toMatch(/"error":"remote error: tls: unknown certificate authority"/);
+      },
+    );
   },
 );

@@ -15,7 +15,6 @@ import type { FaultType, Round } from '../campaign.ts';
 import { CrashingMember } from './crashing-member.ts';
 import type { LoadResult } from './load.ts';
 
-const LOAD_MS_MAX = 4000;
 /** The backup may lack the writes from this interval before the crash. */
 const LOSS_MS_MAX = 2000;
 const SAMPLE_MS = 50;
@@ -30,12 +29,18 @@ export interface BackupReport {
 export class BackupFaults implements FaultType {
   readonly isSequential = true;
   readonly reports: BackupReport[] = [];
+  readonly #lossMsMax: number;
   #series: Series | undefined;
+
+  /** `margin` multiplies the allowed loss. The load lasts longer too, so that a stuck backup still exceeds it. */
+  constructor(margin = 1) {
+    this.#lossMsMax = margin * LOSS_MS_MAX;
+  }
 
   async run({ random }: Round): Promise<string> {
     this.#series ??= await Series.begin();
     const losesData = random.below(ROUNDS_PER_DATA_LOSS) === 0;
-    const report = await this.#series.crash(random, losesData);
+    const report = await this.#series.crash(random, losesData, this.#lossMsMax);
     this.reports.push(report);
     if (losesData) await this.close();
     return `${losesData ? 'data lost' : 'killed'}; restored revision ${report.restoredRevision}, ${report.lostMs} ms missing`;
@@ -81,10 +86,10 @@ class Series {
     await this.#backup.remove();
   }
 
-  async crash(random: SeededRandom, losesData: boolean): Promise<BackupReport> {
+  async crash(random: SeededRandom, losesData: boolean, lossMsMax: number): Promise<BackupReport> {
     const member = this.#member;
     const observed: { revision: number; atMs: number }[] = [];
-    const endMs = Date.now() + 100 + random.below(LOAD_MS_MAX);
+    const endMs = Date.now() + 100 + random.below(2 * lossMsMax);
     const result = await member.killUnderLoad(random, 0, (load) =>
       member.withClient(async (client) => {
         for (; Date.now() < endMs || load.acknowledged === 0; await sleep(SAMPLE_MS))
@@ -104,7 +109,7 @@ class Series {
     else if (random.below(2) === 0) await this.#compact(this.#model.revision - random.below(20));
     const missing = observed.find(({ revision }) => revision > restoredRevision);
     const lostMs = missing === undefined ? 0 : killedMs - missing.atMs;
-    if (lostMs > LOSS_MS_MAX) throw new Error(`revision ${missing?.revision} was ${lostMs} ms old, and is lost`);
+    if (lostMs > lossMsMax) throw new Error(`revision ${missing?.revision} was ${lostMs} ms old, and is lost`);
     return { restoredRevision, lostMs };
   }
 

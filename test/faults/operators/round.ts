@@ -5,7 +5,7 @@ import { pick } from '../../support/pick.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { etcdBinDir, etcdIsAtLeast, NO_ETCD } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
-import { eventually } from '../../support/until.ts';
+import { eventually, until } from '../../support/until.ts';
 import type { FaultType, Round } from '../campaign.ts';
 import { hold } from '../checks/violation.ts';
 import { saveSnapshot } from '../initial-snapshot.ts';
@@ -22,6 +22,7 @@ export interface OperatorOptions {
 
 const VALUE_BYTES = 100_000;
 const LOADERS = 8;
+const WRITES_MIN = 100;
 const AGREE_MS = 120_000;
 /** A membership change is only accepted once all members have been connected for 5 s. */
 const REST_MS = 9000;
@@ -72,6 +73,7 @@ export class OperatorFaults implements FaultType {
         await expectAgreement(fleet, traffic);
         note(`${name}: all have the same data`);
       }
+      await until('enough writes', () => traffic.acknowledged > WRITES_MIN, TIMEOUT_MS);
       await traffic.stop();
       await expectAgreement(fleet, traffic);
       this.acknowledged += traffic.acknowledged;

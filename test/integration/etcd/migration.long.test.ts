@@ -88,12 +88,11 @@ describe.skipIf(lacks(ETCD))('the guide for migrating from etcd to quorate', () 
   }
 
   async function expectUnharmed(running: ContinuousLoad, exchanges: number): Promise<LoadReport> {
+    await until('enough requests', () => Math.min(running.writes, running.reads) > 100 * exchanges, 120_000);
     const report = await running.stop();
     load = undefined;
     console.info('migration:', JSON.stringify(report));
     expect(report.violations).toEqual([]);
-    expect(report.writes).toBeGreaterThan(100 * exchanges);
-    expect(report.reads).toBeGreaterThan(100 * exchanges);
     expect(report.events).toBeGreaterThanOrEqual(2 * report.writes);
     // No write may wait longer than a leader change takes. The limit is generous for a busy machine.
     expect(report.longestGapMs).toBeLessThan(30_000);

@@ -57,11 +57,12 @@ describe.skipIf(lacks(ETCD))('one etcd member and two quorate members', () => {
     await first.client.put({ key: `leased ${index}`, value: 'x', lease: ID });
     for (const { client } of cluster.members) {
       const stream = client.leaseKeepAlive();
+      const renewedMs = performance.now();
       stream.send({ ID });
       expect((await stream.next()).TTL).toBe(20n);
       stream.cancel();
       const { TTL, keys } = await client.leaseTimeToLive({ ID, keys: true });
-      expect(TTL).toBeGreaterThanOrEqual(18n);
+      expect(TTL).toBeGreaterThanOrEqual(Math.floor(20 - (performance.now() - renewedMs) / 1000));
       expect(keys.map(text)).toEqual([`leased ${index}`]);
     }
     await (cluster.members[1] as ClusterMember).client.leaseRevoke(ID);

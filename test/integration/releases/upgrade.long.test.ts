@@ -85,7 +85,6 @@ async function sendSnapshot(sender: ClusterMember, receiver: ClusterMember): Pro
   expect(sent).toBe('"image":false');
 }
 
-
 describe.skipIf(lacks(releaseCommit('0.1.0')))('three members of 0.1.0', () => {
   let released: Command;
 

@@ -105,28 +105,31 @@ describe('a database that was altered offline', () => {
     },
   );
 
-  test.skipIf(lacks(ETCD))('is detected by the compaction hash check, which marks the minority as corrupt', async () => {
-    const [etcd, ours, altered] = (await start(
-      ['etcd', 'quorate', 'quorate'],
-      ['--experimental-compact-hash-check-enabled=true', '--experimental-compact-hash-check-time=500ms'],
-    )) as [ClusterMember, ClusterMember, ClusterMember];
-    const compact = async (): Promise<void> => {
-      const { header } = await ours.client.put({ key: 'next', value: 'x' });
-      for (const { client } of cluster.members) await client.range({ key: 'next' });
-      await ours.client.compact({ revision: header.revision, physical: true });
-    };
-    await cluster.moveLeader(ours);
-    await compact();
-    await sleep(1500);
-    expect(await alarms(etcd)).toEqual([]);
-    await alterStopped(altered);
-    await altered.server.restart();
-    await cluster.leader();
-    await cluster.moveLeader(ours);
-    await compact();
-    // While only two of three members respond, the wrong one is unknown, so an alarm without a member ID may come
-    // first.
-    const alarm = { memberID: altered.id, alarm: 'CORRUPT' };
-    await expect.poll(() => alarms(etcd)).toContainEqual(alarm);
-  });
+  test.skipIf(lacks(ETCD))(
+    'is detected by the compaction hash check, which marks the minority as corrupt',
+    async () => {
+      const [etcd, ours, altered] = (await start(
+        ['etcd', 'quorate', 'quorate'],
+        ['--experimental-compact-hash-check-enabled=true', '--experimental-compact-hash-check-time=500ms'],
+      )) as [ClusterMember, ClusterMember, ClusterMember];
+      const compact = async (): Promise<void> => {
+        const { header } = await ours.client.put({ key: 'next', value: 'x' });
+        for (const { client } of cluster.members) await client.range({ key: 'next' });
+        await ours.client.compact({ revision: header.revision, physical: true });
+      };
+      await cluster.moveLeader(ours);
+      await compact();
+      await sleep(1500);
+      expect(await alarms(etcd)).toEqual([]);
+      await alterStopped(altered);
+      await altered.server.restart();
+      await cluster.leader();
+      await cluster.moveLeader(ours);
+      await compact();
+      // While only two of three members respond, the wrong one is unknown, so an alarm without a member ID may come
+      // first.
+      const alarm = { memberID: altered.id, alarm: 'CORRUPT' };
+      await expect.poll(() => alarms(etcd)).toContainEqual(alarm);
+    },
+  );
 });
