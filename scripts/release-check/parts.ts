@@ -78,6 +78,12 @@ export const PARTS: readonly Part[] = [
     missing: programsIn('KUBEBUILDER_ASSETS', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl'),
   },
   {
+    name: 'package',
+    summary: 'The package with every package manager on every Node',
+    script: ['package:test'],
+    env: FULL,
+  },
+  {
     name: 'containers',
     summary: "The container tests, with Kubernetes' own lease durations",
     script: ['docker:test'],

@@ -14,10 +14,12 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { etcdToolPath } from '../support/real-etcd.ts';
 import { freePort } from '../support/free-port.ts';
 import { documentedExamples } from './documented-examples.ts';
+import { IS_FULL_LENGTH } from '../support/test-length.ts';
 
 const REPO = join(import.meta.dirname, '../..');
 /** Node 20 is unsupported. */
 const NODES = { 20: '20.20.2', 22: '22.23.3', 24: '24.23.0', 26: '26.14.0' } as const;
+const SUPPORTED = [22, 24, 26] as const;
 const MANAGERS = {
   npm: 'npm@12.2.3',
   pnpm: 'pnpm@12.29.0',
@@ -81,8 +83,9 @@ describe('the npm package', { timeout: INSTALL_MS }, () => {
     );
   }
 
-  for (const line of [22, 24, 26] as const) {
-    for (const [name, { manager, options = [] }] of Object.entries(INSTALL_METHODS)) {
+  for (const [at, [name, { manager, options = [] }]] of Object.entries(INSTALL_METHODS).entries()) {
+    // CI tries each method and each Node, and the release check every pair.
+    for (const line of SUPPORTED.filter((_, each) => IS_FULL_LENGTH || each === at % SUPPORTED.length)) {
       test(`installs with ${name} on Node ${line}, serves etcdctl, and runs doctor and the documented embedding example`, async () => {
         const dir = mkdtempSync(join(work, 'user-'));
         writeFileSync(join(dir, 'package.json'), '{ "name": "user", "private": true }');

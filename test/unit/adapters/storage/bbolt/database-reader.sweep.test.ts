@@ -116,7 +116,7 @@ describe('a damaged bbolt file', () => {
   });
 
   test('is rejected if random bytes follow valid meta pages', () => {
-    for (let seed = 0; seed < 200; seed++) {
+    for (let seed = 0; seed < sampleSize(200); seed++) {
       const random = new SeededRandom(seed);
       const bytes = small.slice();
       for (let at = 2 * PAGE_BYTES; at < bytes.length; at++) bytes[at] = random.below(seed % 2 === 0 ? 256 : 4);

@@ -13,7 +13,6 @@ import { commit } from '#adapters/storage/bbolt/fill-database.ts';
 import { verifyFile } from '#adapters/storage/database/verify.ts';
 import { openSmallDatabase } from '../../../../support/databases.ts';
 import { PAGE_BYTES, flipBit, lmdbPages, overwrite, zeroBlock, type Page } from '../../../../support/file-damage.ts';
-import { sampleSize } from '../../../../support/test-length.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'verify-'));
 const [intact, copy] = [join(dir, 'intact.mdb'), join(dir, 'copy.mdb')];
@@ -88,13 +87,13 @@ test('verification finds a flipped bit in a block', () => {
 test('no flipped bit in the structure makes the verification throw or hang', () => {
   const random = new SeededRandom(3);
   const structure = pages.filter(({ kind }) => kind !== 'value');
-  const findings = Array.from({ length: sampleSize(150) }, () => {
+  const findings = Array.from({ length: 150 }, () => {
     const { offset } = structure[random.below(structure.length)] as Page;
     const at = offset + (random.below(2) === 0 ? random.below(60) : PAGE_BYTES - 1 - random.below(200));
     return findingAfter((path) => flipBit(path, at, random.below(8)));
   });
   // The other flips hit unused bytes.
-  expect(findings.filter((finding) => finding !== undefined).length).toBeGreaterThan(sampleSize(50));
+  expect(findings.filter((finding) => finding !== undefined).length).toBeGreaterThan(50);
 });
 
 test('verification finds a write that never reached the disk', () => {

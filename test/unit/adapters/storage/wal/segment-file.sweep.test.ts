@@ -2,6 +2,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { SegmentFile } from '#adapters/storage/wal/segment-file.ts';
 import { ManualLoop } from '../../../../support/manual-loop.ts';
 import { MemoryFileSystem } from '../../../../support/memory-file-system.ts';
+import { sampleSize } from '../../../../support/test-length.ts';
 
 const PATH = '/file';
 const LIMIT = 4 << 20;
@@ -79,7 +80,7 @@ test('a second concurrent write throws', () => {
 });
 
 test('any mix of writes and zero-fills leaves exactly the written bytes', () => {
-  for (let seed = 1; seed <= 8; seed++) {
+  for (let seed = 1; seed <= sampleSize(8); seed++) {
     loop = new ManualLoop(seed);
     fs = new MemoryFileSystem({ seed, defer: loop.defer });
     const segment = open();

@@ -5,6 +5,7 @@ import type { Reader } from '#core/mvcc/backend.ts';
 import type { Snapshot } from '#core/mvcc/snapshot.ts';
 import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
 import { MemoryBackend } from '../../../support/memory-backend.ts';
+import { sampleOf } from '../../../support/test-length.ts';
 
 const TABLES = ['cur', 'meta'] as const;
 
@@ -33,7 +34,7 @@ function put(buffer: WriteBuffer, key: string, value: string): void {
 }
 
 describe('WriteBuffer', () => {
-  test.each([1, 2, 3, 4, 5, 6, 7, 8])(
+  test.each(sampleOf([1, 2, 3, 4, 5, 6, 7, 8]))(
     'agrees with a plain map under random writes, pins and flushes, seed %i',
     (seed) => {
       const random = new SeededRandom(seed);

@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import { RandomCluster, type Scenario } from './support/random-cluster.ts';
-import { sampleSize } from '../../../support/test-length.ts';
 
 type Counts = RandomCluster['counts'];
 
@@ -15,7 +14,7 @@ function runSeeds(from: number, count: number, scenario: Omit<Scenario, 'seed'>)
   return sums;
 }
 
-const SEEDS = Number(process.env['RAFT_SEEDS'] ?? sampleSize(100));
+const SEEDS = Number(process.env['RAFT_SEEDS'] ?? 100);
 
 describe('random schedules preserve Raft safety, and make progress once the faults stop', () => {
   test.each([

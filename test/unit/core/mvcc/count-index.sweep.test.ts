@@ -6,6 +6,7 @@ import { CountIndex } from '#core/mvcc/count-index.ts';
 import type { ScanCursor, ScanReader } from '#core/mvcc/overlay.ts';
 import { StoreRig, toQuery } from '../../../model/mvcc-rig.ts';
 import { modelQuery } from '../../../model/mvcc-model.ts';
+import { sampleOf } from '../../../support/test-length.ts';
 
 const NO_VALUE = new Uint8Array(0);
 
@@ -62,7 +63,7 @@ class CountingReader implements ScanReader {
 }
 
 describe('CountIndex', () => {
-  test.each([1, 2, 3])('counts the keys in any range at any retained revision, seed %i', (seed) => {
+  test.each(sampleOf([1, 2, 3]))('counts the keys in any range at any retained revision, seed %i', (seed) => {
     const random = new SeededRandom(seed);
     const rig = StoreRig.inMemory();
     const live = new Set<string>();
