@@ -26,11 +26,6 @@ export class Stage implements ScanReader {
     this.#state = pin(this.layers);
   }
 
-  /** About how many bytes the changes take. */
-  get bytes(): number {
-    return this.layers[0].bytes + this.layers[1].bytes;
-  }
-
   get(table: Table, key: Uint8Array): Uint8Array | undefined {
     return this.#state.get(table, key);
   }

@@ -43,10 +43,6 @@ export class VersionSorter {
   /** The numbers of the versions, sorted; undefined since more were added. */
   #order: Uint32Array | undefined;
 
-  get count(): number {
-    return this.#count;
-  }
-
   /** What the versions take in memory. */
   get bytes(): number {
     return this.#starts[this.#count] as number;

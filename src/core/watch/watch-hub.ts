@@ -128,10 +128,6 @@ export class WatchHub {
     this.#host = this.#makeHost();
   }
 
-  get currentRev(): number {
-    return this.#currentRev;
-  }
-
   /** Grows with the writes, by the work units that a watcher which is behind will need for each. */
   get writtenUnits(): number {
     return this.#currentRev + Math.floor(this.#missedValueBytes / UNIT_BYTES);

@@ -138,11 +138,6 @@ export class WatchStream implements WatcherStream, SendingStream {
     }
   }
 
-  /** For the hub. */
-  watchers(): Iterable<Watcher> {
-    return this.#watchers.values();
-  }
-
   #create(request: WatchCreateRequest): void {
     const { encoder, history, registry } = this.#host;
     const currentRev = this.#host.currentRev();

@@ -5,7 +5,14 @@ import { AuthStore } from '#core/auth/auth-store.ts';
 import { EMPTY } from '#core/base/bytes.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { PermissionType } from '#core/gen/authpb.ts';
-import { decodePutRequest, encodePutRequest } from '#core/gen/rpc.ts';
+import {
+  decodePutRequest,
+  decodeTxnRequest,
+  encodePutRequest,
+  encodeTxnRequest,
+  type RequestOpInit,
+  type TxnRequestInit,
+} from '#core/gen/rpc.ts';
 
 const KEY = utf8Encode('own/leased');
 const LEASE = 7n;
@@ -61,5 +68,36 @@ describe('a login that predates the last change to users and roles', () => {
     expect(() => authorize(auth, keys, identity, revocation)).toThrow('revision of auth store is old');
     authorize(auth, keys, identity, { kind: 'leaseRevoke', request: { ID: 8n } });
     authorize(auth, keys, { username: 'user', revision: auth.revision }, revocation);
+  });
+});
+
+describe('a txn', () => {
+  const OTHER = utf8Encode('other');
+  const WRITE_ONLY = utf8Encode('write-only');
+
+  function check(init: TxnRequestInit, leased: readonly Uint8Array[] = [KEY, OTHER, WRITE_ONLY]): void {
+    auth.grantPermission('role', { permType: PermissionType.WRITE, key: WRITE_ONLY, rangeEnd: EMPTY });
+    const attached: LeaseKeys = { keysOf: () => leased, spanOf: () => ({ first: OTHER, last: WRITE_ONLY }) };
+    const request = decodeTxnRequest(encodeTxnRequest(init));
+    authorize(auth, attached, { username: 'user', revision: auth.revision }, { kind: 'txn', request });
+  }
+
+  test.each<[string, RequestOpInit]>([
+    ['reads a write-only key', { requestRange: { key: WRITE_ONLY } }],
+    ['compares a write-only key', { requestTxn: { compare: [{ key: WRITE_ONLY }] } }],
+    ['puts a forbidden key', { requestPut: { key: OTHER } }],
+    ['puts a write-only key with prev_kv', { requestPut: { key: WRITE_ONLY, prevKv: true } }],
+    ['uses a lease that has a forbidden key', { requestPut: { key: KEY, lease: LEASE } }],
+    ['deletes beyond the permitted range', { requestDeleteRange: { key: KEY, rangeEnd: WRITE_ONLY } }],
+    ['deletes a write-only key with prev_kv', { requestDeleteRange: { key: WRITE_ONLY, prevKv: true } }],
+  ])('is denied if any branch %s', (_, op) => {
+    for (const txn of [{ success: [op] }, { failure: [op] }, { success: [{ requestTxn: { failure: [op] } }] }])
+      expect(() => check(txn)).toThrow('permission denied');
+  });
+
+  test('is allowed if each key is permitted, although the span of its lease is not', () => {
+    const success = [{ requestRange: { key: KEY } }, { requestPut: { key: KEY, lease: LEASE, prevKv: true } }];
+    const failure = [{ requestDeleteRange: { key: WRITE_ONLY } }];
+    expect(() => check({ compare: [{ key: KEY }], success, failure }, [KEY, WRITE_ONLY])).not.toThrow();
   });
 });

@@ -109,3 +109,13 @@ describe('peer URLs', () => {
     expect(() => checkPeerUrls([])).toThrow('given member URLs are invalid');
   });
 });
+
+it("a downgrade is stored as etcd's JSON, and lasts across restarts until it is cancelled", () => {
+  const stored = tables();
+  const downgrade = { isEnabled: true, targetVersion: '3.6.0' };
+  new Cluster(stored).setDowngrade(downgrade);
+  expect(stored.rows('cluster').map(({ value }) => text(value))).toEqual(['{"target-version":"3.6.0","enabled":true}']);
+  expect(new Cluster(stored).downgrade).toEqual(downgrade);
+  new Cluster(stored).setDowngrade({ isEnabled: false, targetVersion: '' });
+  expect(new Cluster(stored).downgrade.isEnabled).toBe(false);
+});

@@ -13,9 +13,10 @@ import { usageText } from '#tools/cli/data/usage-text.ts';
 import { JobRunner } from '#server/job-runner.ts';
 import { UsageMonitor, type UsageMonitorDeps } from '#server/usage/usage-monitor.ts';
 import { buildReport } from '#core/usage/build-report.ts';
+import { detectRoots } from '#core/usage/detect-roots.ts';
 import { scanGrouping } from '#core/usage/drill-down.ts';
 import { LEDGER_LIMITS } from '#core/usage/ledger.ts';
-import { exhaustedQuota } from '#core/usage/quota.ts';
+import { exhaustedQuota, notableQuotas } from '#core/usage/quota.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { MemoryBackend } from '../../../support/memory-backend.ts';
 
@@ -210,4 +211,34 @@ test('keyText escapes what is not plain text, and keyOfText reverses it', () => 
   const keys = [Buffer.from('/é\x1b[2J\n\u202e\\x41\u0085'), Buffer.from([0x2f, 0xff, 0x5c, 0x9b])];
   expect(keys.map(keyText)).toEqual(['/é\\x1b[2J\\x0a\\xe2\\x80\\xae\\\\x41\\xc2\\x85', '/\\xff\\\\\\x9b']);
   expect(keys.map((key) => Buffer.from(keyOfText(keyText(key))))).toEqual(keys);
+});
+
+test('the quota of a resource type is notable once half of it is used, and that of a prefix always', async () => {
+  const rig = new Rig();
+  rig.put(1, () => '/registry/pods/ns/a', 1.1 * MB);
+  rig.put(1, () => '/registry/secrets/ns/a', 0.9 * MB);
+  rig.put(1, () => '/plain/a', 1.1 * MB);
+  rig.monitor.start();
+  await rig.finishScans();
+  expect(notableQuotas(QUOTAS, rig.monitor.ledger).map(({ prefix }) => keyText(prefix))).toEqual([
+    '/jobs/',
+    '/registry/pods/',
+  ]);
+});
+
+test('undeclared Kubernetes roots are detected from their values, within the scope', async () => {
+  const rig = new Rig();
+  const txn = rig.store.begin();
+  for (const root of ['/registry/', '/tenants/a/', '/tenants/b/', '/other/'])
+    txn.put(keyOfText(`${root}secrets/ns/s`), Buffer.from('k8s:enc:aescbc:v1:key1:data'), 0n);
+  txn.end();
+  rig.put(10, (n) => `/plain/secrets/ns/${n}`);
+  rig.monitor.start();
+  await rig.finishScans();
+  const within = (scope: string): string[] =>
+    runToEnd(detectRoots(rig.monitor.ledger.tree, rig.store, keyOfText(scope)))
+      .map(keyText)
+      .sort();
+  expect(within('')).toEqual(['/other/', '/tenants/a/', '/tenants/b/']);
+  expect(within('/tenants/a')).toEqual(['/tenants/a/']);
 });
