@@ -6,6 +6,7 @@ export interface Suite {
   readonly env?: Record<string, string>;
   /** False if the tests leave no state in their process, so that the files can share loaded modules. */
   readonly isolate?: boolean;
+  readonly sequence?: { readonly groupOrder: number };
 }
 
 const folder = (name: string): string => `test/${name}/**/*.test.ts`;
@@ -15,12 +16,14 @@ const NOT_SHORT = ['long', 'plane'].map(suffix);
 export const SUITES: Readonly<Record<string, Suite>> = {
   short: {
     include: ['test/**/*.test.ts'],
-    exclude: [...NOT_SHORT, ...['unit', 'package', 'docker', 'kind', 'systemd'].map(folder)],
+    exclude: [...NOT_SHORT, ...['unit', 'production', 'package', 'docker', 'kind', 'systemd'].map(folder)],
     env: { TEST_SWEEPS: 'sampled' },
     isolate: false,
   },
   unit: { include: [folder('unit')], exclude: NOT_SHORT, env: { TEST_SWEEPS: 'sampled' }, isolate: false },
   long: { include: ['long', 'sweep'].map(suffix) },
+  // Its bursts need the whole machine, so it runs alone, after the others.
+  production: { include: [folder('production')], sequence: { groupOrder: 1 } },
   'control-plane': { include: [suffix('plane')] },
   package: { include: [folder('package')] },
   docker: { include: [folder('docker')] },
@@ -28,12 +31,14 @@ export const SUITES: Readonly<Record<string, Suite>> = {
   systemd: { include: [folder('systemd')] },
 };
 
+/** What `npm test` and `npm run test:long` run. */
+const GROUPS: Readonly<Record<string, string[]>> = { short: ['short', 'unit'], long: ['long', 'production'] };
 /** The suites whose files need no script to set them up. */
-const PLAIN = ['short', 'unit', 'long', 'control-plane'];
+const PLAIN = [...Object.values(GROUPS).flat(), 'control-plane'];
 
 /** The suites that run for a value of TEST_SUITE. A path on the command line selects files from all plain suites. */
 export function chosenSuites(name: string, hasPaths: boolean): string[] {
   if (!(name in SUITES)) throw new Error(`TEST_SUITE=${name}: must be one of ${Object.keys(SUITES).join(', ')}`);
   if (hasPaths && PLAIN.includes(name)) return PLAIN;
-  return name === 'short' ? ['short', 'unit'] : [name];
+  return GROUPS[name] ?? [name];
 }

@@ -1,7 +1,7 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Small files that run for minutes. vitest estimates a file's duration from its size. */
-const CAMPAIGN = /\/test\/(doctor|faults|model-check|production|sim)\/.*\.long\.test\.ts$/;
+const CAMPAIGN = /\/test\/(doctor|faults|model-check|sim)\/.*\.long\.test\.ts$/;
 
 /** Starts the campaigns first, so that no core idles at the end. */
 export class LongestFirst extends BaseSequencer {
