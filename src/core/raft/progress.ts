@@ -112,8 +112,9 @@ export class Progress {
    * index that may match. Returns false if the rejection is stale.
    */
   stepBack(rejected: number, hint: number): boolean {
+    // Unless it is stale, the member has lost entries. It would reject every further probe, until a heartbeat shows that.
+    if (rejected <= this.match) return false;
     if (this.state === 'replicate') {
-      if (rejected <= this.match) return false;
       this.next = this.match + 1;
     } else {
       // Only one probe is outstanding, so a rejection of any other index is stale.
