@@ -1,0 +1,159 @@
+/** A member across its runs, as a deterministic function of its inputs. */
+import { must } from '#core/base/assert.ts';
+import { sendHeartbeats } from '#core/raft/replication.ts';
+import { NONE, type ConfChange, type Message } from '#core/raft/types.ts';
+import { DataLossCheck, type DataLossCheckDeps } from '#server/peers/data-loss-check.ts';
+import type { PeerMembers } from '#server/peers/peer-transport.ts';
+import { bootstrapDisk, EMPTY_DISK, logEndOf, withDiscardedLog, withoutWal, type Database, type Disk } from './disk.ts';
+import { Process, type Host } from './process.ts';
+import type { Scope } from './scopes.ts';
+
+export type PlainInput =
+  | 'timeout' | 'propose' | 'publish' | 'write' | 'compact' | 'stall' | 'sync' | 'pause' | 'resume'
+  | 'crash' | 'copy-disk' | 'roll-back' | 'damage' | 'discard-log' | 'conclude';
+
+export type Input =
+  | { readonly kind: PlainInput }
+  | { readonly kind: 'receive'; readonly message: Message }
+  | { readonly kind: 'beat' | 'transfer'; readonly peer: bigint }
+  | { readonly kind: 'read'; readonly committed: number }
+  | { readonly kind: 'change'; readonly change: ConfChange }
+  | { readonly kind: 'adopt'; readonly database: Database }
+  | { readonly kind: 'start-empty' | 'lose-wal'; readonly response: PeerMembers }
+  | { readonly kind: 'query'; readonly peer: bigint; readonly response: PeerMembers };
+
+/** What actions and invariants may know of a machine. */
+export interface View {
+  readonly id: bigint;
+  readonly phase: 'off' | 'checking' | 'running';
+  readonly isLeader: boolean;
+  readonly term: number;
+  readonly log: readonly string[];
+  readonly committed: number;
+  readonly database: Database;
+  readonly hasLostLog: boolean;
+  readonly hasMarker: boolean;
+  readonly isDamaged: boolean;
+  /** It joined the cluster, and has voted since. */
+  readonly isJoinerThatVoted: boolean;
+  /** Its response to GET /members. */
+  readonly response: PeerMembers;
+}
+
+export class Machine implements Host {
+  readonly id: bigint;
+  readonly scope: Scope;
+  readonly sent: Message[] = [];
+  disk = EMPTY_DISK;
+  nonces = 0;
+  copy: Disk | undefined;
+  process: Process | undefined;
+  /** The data-loss check of a start, and the responses of its current poll. */
+  checking: { readonly check: DataLossCheck; responses: [bigint, PeerMembers][] } | undefined;
+  isJoinerThatVoted = false;
+
+  constructor(id: bigint, scope: Scope) {
+    this.id = id;
+    this.scope = scope;
+    if (this.#isInitial(id)) this.#boot(bootstrapDisk(scope));
+  }
+
+  /** Returns the messages that the input causes. */
+  take(input: Input): Message[] {
+    if (input.kind === 'start-empty') this.#startEmpty(input.response);
+    else if (this.checking !== undefined) this.#check(input);
+    else if (this.process !== undefined) this.#run(this.process, input);
+    this.process?.settle();
+    this.isJoinerThatVoted ||= !this.#isInitial(this.id) && this.disk.hardState.vote !== NONE;
+    const sent = this.sent.splice(0);
+    return input.kind === 'beat' ? sent.filter(({ to }) => to === input.peer) : sent;
+  }
+
+  view(): View {
+    const { id, process, disk, isJoinerThatVoted } = this;
+    const database = process?.database ?? EMPTY_DISK.database;
+    return {
+      id,
+      phase: process !== undefined ? 'running' : this.checking === undefined ? 'off' : 'checking',
+      isLeader: process?.raft.role === 'leader',
+      term: process?.raft.term ?? 0,
+      log: process?.log ?? [],
+      committed: process?.raft.committed ?? 0,
+      database,
+      hasLostLog: process?.raft.hasLostLog === true,
+      hasMarker: disk.marker !== undefined,
+      isDamaged: disk.isDamaged,
+      isJoinerThatVoted,
+      response: this.#response(database),
+    };
+  }
+
+  #run(process: Process, input: Input): void {
+    const { raft } = process;
+    switch (input.kind) {
+      case 'receive': return raft.step(input.message);
+      case 'timeout': return process.timeOut();
+      case 'beat': return sendHeartbeats(process.state);
+      case 'transfer': return raft.transferLeader(input.peer);
+      case 'propose': return void raft.propose([Buffer.from('put')]);
+      case 'publish': return void raft.propose([Buffer.from(`publish ${this.id}`)]);
+      case 'write': return process.write();
+      case 'read': return void raft.readIndex(Uint8Array.of(input.committed));
+      case 'change': return void raft.proposeConfChange(input.change);
+      case 'compact': return process.compact();
+      case 'adopt': return process.adopt(input.database);
+      case 'stall': return void (process.isStalled = true);
+      case 'sync': return process.writes.length > 0 ? process.sync() : undefined;
+      case 'pause': return void (process.isPaused = true);
+      case 'resume': return void (process.isStalled = process.isPaused = false);
+      case 'crash': return this.#boot(this.disk);
+      case 'copy-disk': return void (this.copy = this.disk);
+      case 'roll-back': return this.#boot(this.copy ?? this.disk);
+      case 'damage': return this.#boot({ ...this.disk, isDamaged: true });
+      case 'discard-log': return this.#boot(withDiscardedLog(this.disk));
+      case 'lose-wal': return this.#boot(withoutWal(this.disk));
+      default: return;
+    }
+  }
+
+  #startEmpty(joined: PeerMembers): void {
+    if (this.#isInitial(this.id)) return this.#boot({ ...EMPTY_DISK, marker: { isCertain: true } });
+    this.process = undefined;
+    this.disk = EMPTY_DISK;
+    // conclude() needs neither the calls nor the clock.
+    this.checking = { check: new DataLossCheck({ memberId: this.id, joined } as DataLossCheckDeps), responses: [] };
+  }
+
+  #check(input: Input): void {
+    const { check, responses } = must(this.checking, 'data-loss check');
+    if (input.kind === 'query' && !responses.some(([peer]) => peer === input.peer)) {
+      responses.push([input.peer, input.response]);
+      responses.sort(([a], [b]) => Number(a - b));
+    }
+    if (input.kind !== 'conclude') return;
+    const { kind } = check.conclude(new Map(responses.splice(0)));
+    // Only log messages and the choice of peers use these.
+    check.responses = check.awaited = [];
+    if (kind !== 'undecided') this.#boot({ ...EMPTY_DISK, marker: { isCertain: kind === 'has-run' } });
+  }
+
+  #boot(disk: Disk): void {
+    this.disk = disk;
+    this.checking = undefined;
+    this.process = new Process(this);
+    this.process.settle();
+  }
+
+  #response({ applied, confState: { voters, learners } }: Database): PeerMembers {
+    const members = [...voters, ...learners].map((id) => {
+      const hasServed = this.#isInitial(id) || applied.some((label) => label.endsWith(`:publish ${id}`));
+      return { id, name: '', peerURLs: [], clientURLs: hasServed ? ['url'] : [], isLearner: learners.includes(id) };
+    });
+    const { index, term } = logEndOf(this.disk);
+    return { clusterId: 1n, members, progress: { logTerm: term, lastIndex: index, appliedIndex: applied.length } };
+  }
+
+  #isInitial(id: bigint): boolean {
+    return id <= this.scope.voters + (this.scope.learners ?? 0);
+  }
+}

@@ -1,0 +1,50 @@
+/** Bugs that the checker must find. Each shows that a rule is needed, and that a scope reaches it. */
+import type { SourceMutation } from '../sim/source-mutations.ts';
+
+type Edit = SourceMutation['edits'][number];
+
+export interface PlantedBug extends SourceMutation {
+  /** For each scope that finds the bug, a part of the violation's message. */
+  readonly violations: Readonly<Record<string, string>>;
+}
+
+const OLD_RULES = "'../../../test/model-check/rules-0.4.0.ts'";
+
+function core(file: string, before: string, after: string): Edit {
+  return { file: `src/core/raft/${file}.ts`, before, after };
+}
+
+function bug(name: string, violations: PlantedBug['violations'], ...edits: Edit[]): PlantedBug {
+  return { name, violations, edits };
+}
+
+const NO_COMMIT_LIMIT = core('replication', 'commitLimit(state, index)', 'index');
+const NO_REQUIRED_VOTERS = core('elections', 'requiredVoters(state)', '[]');
+
+export const PLANTED_BUGS: readonly PlantedBug[] = [
+  bug(
+    'rules-0.4.0',
+    { 'deposed-leader': 'different entries', 'forgotten-vote': 'incomplete leader', 'missed-removal': 'incomplete leader', 'missed-promotion': 'incomplete leader', 'lagging-learner': 'incomplete leader' },
+    core('raft-state', "'./rejoining.ts'", OLD_RULES),
+    core('raft', 'campaign, onVoteRequest,', 'campaign,'),
+    core('raft', 'import { admitsLeader,', `import { admitsLeader, onVoteRequest } from ${OLD_RULES}; import {`),
+    core('elections', 'if (!granted && state.rejoining !== undefined)', 'if (false)'),
+    NO_COMMIT_LIMIT,
+    NO_REQUIRED_VOTERS,
+    { file: 'test/model-check/machine.ts', before: 'this.process?.settle();', after: 'if (input.response) this.process?.state.rejoining?.setRole(this.id, input.response); this.process?.settle();' },
+  ),
+  bug('acknowledges-while-rejoining', { 'deposed-leader': 'different entries' }, core('following', 'if (state.isPassive) {', 'if (false) {')),
+  bug('rejoins-before-the-commit', { 'forgotten-vote': 'incomplete leader' }, core('rejoining', ' && this.#entry.index <= state.log.committed', '')),
+  bug('rejoins-with-any-entry', { 'deposed-leader': 'different entries' }, core('rejoining', ' && equalBytes(entry.data, data)', '')),
+  bug('confirms-reads-while-rejoining', { 'reads-after-a-loss': 'stale read' }, core('following', 'if (state.isPassive) response', 'if (false) response')),
+  bug('reads-while-rejoining', { 'reads-after-a-loss': 'stale read' }, core('reads', ' || state.isPassive', '')),
+  bug('ignores-a-pending-addition', { 'missed-promotion': 'incomplete leader' }, core('two-voters', 'addsVoter(entry) || ', '')),
+  bug('ignores-its-pending-removal', { 'two-to-one': 'incomplete leader' }, core('two-voters', ' || removesVoter(entry, id)', '')),
+  bug('commits-beyond-a-change', { 'three-to-two-commit': 'incomplete leader', 'one-to-two': 'incomplete leader' }, NO_COMMIT_LIMIT),
+  bug('elected-by-a-removed-voter', { 'three-to-two-election': 'two leaders' }, NO_REQUIRED_VOTERS),
+  bug('never-counts-an-abstention', { 'two-voters': 'no progress' }, core('elections', 'isInEveryQuorum(state) ?', 'false ?')),
+  bug('forgets-the-discarded-log', { 'discarded-log': 'incomplete leader' }, core('rejoining', ' && isAtOrAfter({ index, term: logTerm }, this.#discarded.end)', '')),
+  bug('responds-before-the-sync', { 'slow-disk': 'incomplete leader' }, core('raft-state', 'return !message.reject || isAbstention(message);', 'return false;')),
+  bug('forwards-without-a-term', { 'retried-write': 'write applied twice' }, core('proposals', 'forward(state, payloads, state.term)', 'forward(state, payloads, ANY_TERM)')),
+  bug('joins-before-the-peers-catch-up', { 'emptied-joiner': 'incomplete leader' }, { file: 'src/server/peers/data-loss-check.ts', before: 'return isNew ?', after: 'return true ?' }),
+];

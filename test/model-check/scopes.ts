@@ -1,0 +1,79 @@
+/** The scopes of the search. README.md describes the actions, and docs/internals/raft.md what each scope covers. */
+
+export interface Scope {
+  readonly name: string;
+  /** Members are numbered from 1: the voters, then the learners, then the joiners, which have not been added yet. */
+  readonly voters: number;
+  readonly learners?: number;
+  readonly joiners?: number;
+  /** Default: off. A pre-vote only withholds elections. */
+  readonly preVote?: boolean;
+  /** An append carries one entry. Default: all that are due. */
+  readonly splitsAppends?: boolean;
+  /** The actions before the search. `settle` delivers all messages. */
+  readonly prefix?: string;
+  /** How often the actions may occur in a run. A key is a regular expression for the first words of their names. */
+  readonly budgets: Readonly<Record<string, number>>;
+  /** Left out by --quick. */
+  readonly isSlow?: boolean;
+}
+
+const ANY = Infinity;
+const LED = 'timeout 1; settle';
+/** Member 1 still leads term 2, and the others have committed an entry in term 3. */
+const DEPOSED = 'timeout 1; exchange 1 2; timeout 2; exchange 2 3; cut 2 1';
+/** Member 3 has joined and caught up, and has not published its client URLs. */
+const JOINED = `${LED}; add 3 at 1; settle; join 3 1; query 3 1; query 3 2; conclude 3; heartbeat 1 3`;
+/** Member 4 holds the vote of member 5 for term 3, which no other member has seen. Member 5 has lost its disk. */
+const FORGOTTEN_VOTE = 'timeout 4; cut 4 3; timeout 4; exchange 4 5; cut 4 1; cut 4 2; lose-disk 5 1';
+
+const LOSSES: readonly Scope[] = [
+  { name: 'deposed-leader', voters: 3, budgets: { exchange: ANY, heartbeat: ANY, timeout: 2, propose: 1, 'lose-disk 3': 1, cut: 1 } },
+  { name: 'forgotten-vote', voters: 5, prefix: FORGOTTEN_VOTE, budgets: { 'exchange (1 [235]|3 4|4 5)': ANY, 'timeout 1': 1, 'propose 1': 1 } },
+  { name: 'every-message', voters: 3, prefix: `${LED}; propose 1`, budgets: { deliver: ANY, 'lose-disk 3': 1, 'timeout 2': 1 } },
+  { name: 'reads-after-a-loss', voters: 3, prefix: DEPOSED, budgets: { exchange: ANY, heartbeat: ANY, 'lose-disk': 1, read: 1, timeout: 1, deliver: 1 } },
+  { name: 'two-losses', voters: 3, prefix: LED, budgets: { exchange: ANY, heartbeat: ANY, 'lose-disk': 2, timeout: 2 } },
+  { name: 'two-of-five', voters: 5, prefix: `${LED}; propose 1; exchange 1 4; exchange 1 5; lose-disk 4 1; cut 1 2; cut 1 3; cut 1 4; step-down 1`, budgets: { exchange: ANY, 'lose-disk 5': 1, 'timeout [12]': 1 } },
+  { name: 'crash-while-rejoining', voters: 3, prefix: `${DEPOSED}; lose-disk 3 1; step-down 2; timeout 2`, budgets: { exchange: ANY, heartbeat: 1, 'sync 3': ANY, 'stall 3': 1, 'crash 3': 1, 'timeout|propose': 1 } },
+  { name: 'lost-wal', voters: 3, prefix: LED, budgets: { exchange: ANY, heartbeat: ANY, compact: 1, 'lose-wal': 1, propose: 1, timeout: 1 } },
+  { name: 'emptied-learner', voters: 2, learners: 1, prefix: LED, budgets: { exchange: ANY, heartbeat: ANY, 'lose-disk 3': 1, 'add 3': 1, propose: 1, timeout: 1 } },
+  { name: 'emptied-joiner', voters: 2, joiners: 1, prefix: JOINED, budgets: { exchange: ANY, heartbeat: ANY, 'query|conclude': ANY, 'publish 3|propose': 1, 'lose-disk 3': 1, timeout: 1 } },
+  { name: 'rollback', voters: 3, prefix: LED, budgets: { exchange: ANY, heartbeat: ANY, 'copy-disk 3': 1, 'roll-back 3': 1, propose: 1, timeout: 2 } },
+  { name: 'discarded-log', voters: 3, prefix: LED, budgets: { exchange: ANY, heartbeat: ANY, 'discard-log': 1, propose: 1, timeout: 2 } },
+  { name: 'damaged-database', voters: 3, prefix: LED, budgets: { exchange: ANY, adopt: ANY, damage: 2, propose: 1, timeout: 1 } },
+];
+
+const TWO_VOTERS: readonly Scope[] = [
+  { name: 'two-voters', voters: 2, preVote: true, prefix: LED, budgets: { deliver: ANY, 'lose-disk': 1, 'propose|read': 1, timeout: 2, beat: 1 } },
+  { name: 'missed-removal', voters: 3, learners: 1, prefix: LED, budgets: { exchange: ANY, 'remove 3': 1, 'lose-disk 1': 1, 'timeout 2': 2, 'cut 1': 1 } },
+  { name: 'missed-promotion', voters: 2, learners: 1, prefix: `${LED}; add 3 at 1; deliver 1 2; deliver 2 1; cut 1 2`, budgets: { exchange: ANY, 'compact 1': 1, propose: 1, 'lose-wal 1': 1, 'timeout 2': 2, 'cut 1': 1 } },
+  { name: 'lagging-learner', voters: 2, learners: 2, prefix: `${LED}; add 3 at 1; exchange 1 2; exchange 1 3; cut 1 4`, budgets: { exchange: ANY, propose: 1, 'lose-disk 1': 1, 'timeout 2': 2, 'cut 1': 1 } },
+  { name: 'three-to-two-commit', voters: 3, prefix: `${LED}; pause 1; remove 3 at 1; deliver 1 2; propose 1; deliver 2 1`, budgets: { exchange: ANY, resume: ANY, 'cut 1': 1, 'beat 1': 1, 'lose-disk 1': 1, timeout: 1 } },
+  { name: 'three-to-two-election', voters: 3, prefix: `${LED}; remove 3 at 1; deliver 1 2; deliver 1 3; deliver 2 1`, budgets: { exchange: ANY, 'step-down': 1, 'lose-disk 2': 1, timeout: 2, cut: 1 } },
+  { name: 'one-to-two', voters: 1, learners: 1, splitsAppends: true, prefix: LED, budgets: { deliver: ANY, resume: ANY, 'pause 1': 1, 'add 2': 1, propose: 1, 'lose-disk': 1, timeout: 1 } },
+  { name: 'two-to-one', voters: 2, prefix: LED, budgets: { deliver: ANY, remove: 1, propose: 1, 'lose-disk': 1, timeout: 1, cut: 1 } },
+];
+
+const OTHER_DEPARTURES: readonly Scope[] = [
+  { name: 'slow-disk', voters: 3, prefix: LED, budgets: { exchange: ANY, sync: ANY, stall: 1, crash: 1, propose: 1, timeout: 1 } },
+  { name: 'removal', voters: 3, prefix: LED, budgets: { exchange: ANY, sync: ANY, heartbeat: 1, 'remove [12]': 1, 'stall 1': 1, crash: 1, timeout: 1 } },
+  { name: 'replacement', voters: 3, learners: 1, prefix: LED, budgets: { exchange: ANY, 'add 4': 1, 'remove [12]': 1, timeout: 1 } },
+  { name: 'retried-write', voters: 3, prefix: LED, budgets: { exchange: ANY, 'write [12]': 1, timeout: 2, 'reorder|compact': 1 } },
+  { name: 'reads', voters: 3, prefix: LED, budgets: { exchange: ANY, read: 1, propose: 1, timeout: 1, 'deliver|reorder|drop': 2 } },
+  { name: 'transfer', voters: 3, preVote: true, prefix: LED, budgets: { exchange: ANY, transfer: 1, 'propose|read': 1, timeout: 1, 'lose-disk 3': 1 } },
+  { name: 'snapshot', voters: 3, prefix: `${LED}; propose 1; exchange 1 2; cut 1 3; compact 1`, budgets: { exchange: ANY, heartbeat: 2, resume: ANY, '(pause|stall) 3': 1, '(crash|lose-disk) 3': 1, 'propose|compact 2': 1, timeout: 1 } },
+];
+
+/** These have larger budgets, and fewer restrictions on which member acts. */
+const WIDE: readonly Scope[] = [
+  { name: 'wide-elections', voters: 3, budgets: { exchange: ANY, timeout: 3, 'lose-disk 3': 1, 'deliver|cut': 2, propose: 1 } },
+  { name: 'wide-shrinking', voters: 3, prefix: LED, budgets: { exchange: ANY, 'remove [12]': 1, 'lose-disk': 1, timeout: 2, 'deliver|cut': 2 } },
+  { name: 'wide-growing', voters: 2, learners: 1, prefix: LED, budgets: { exchange: ANY, 'add 3': 1, 'lose-disk': 1, 'timeout|propose': 2, 'deliver|cut': 2 } },
+  { name: 'wide-replacing', voters: 2, learners: 1, prefix: LED, budgets: { exchange: ANY, 'add 3|remove': 2, 'lose-disk': 1, timeout: 2, cut: 1 } },
+  { name: 'wide-four-voters', voters: 4, prefix: LED, budgets: { exchange: ANY, 'lose-disk [14]': 1, 'timeout [23]': 1, 'remove 3|propose': 1 } },
+  { name: 'wide-five-voters', voters: 5, prefix: FORGOTTEN_VOTE, budgets: { exchange: ANY, 'timeout 1': 1 } },
+  { name: 'wide-joiner', voters: 2, joiners: 1, prefix: JOINED, budgets: { exchange: ANY, heartbeat: ANY, 'query|conclude': ANY, 'publish 3|propose': 1, 'lose-disk 3': 1, timeout: 2 } },
+  { name: 'wide-two-voters', voters: 2, prefix: LED, budgets: { deliver: ANY, 'lose-disk': 2, 'propose|read': 1, timeout: 2, 'reorder|drop': 1 } },
+];
+
+export const SCOPES: readonly Scope[] = [...LOSSES, ...TWO_VOTERS, ...OTHER_DEPARTURES, ...WIDE.map((scope) => ({ ...scope, isSlow: true }))];
