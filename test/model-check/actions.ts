@@ -7,7 +7,19 @@ import type { Input, PlainInput, View } from './machine.ts';
 export type Action = () => boolean;
 export type Actions = ReadonlyMap<string, Action>;
 
-const UNCONDITIONAL: readonly PlainInput[] = ['publish', 'write', 'compact', 'stall', 'sync', 'pause', 'resume', 'crash', 'copy-disk', 'damage', 'conclude'];
+const UNCONDITIONAL: readonly PlainInput[] = [
+  'publish',
+  'write',
+  'compact',
+  'stall',
+  'sync',
+  'pause',
+  'resume',
+  'crash',
+  'copy-disk',
+  'damage',
+  'conclude',
+];
 
 export function actionsOf(cluster: Cluster): Actions {
   const actions = new Map<string, Action>();
@@ -50,8 +62,14 @@ function memberActions(cluster: Cluster, a: number): Record<string, Action> {
 
 function changeActions(cluster: Cluster, leader: number, member: number): Record<string, Action> {
   const action = (type: number, isPossible: (view: View) => boolean): Action =>
-    giving(cluster, leader, { kind: 'change', change: changeOf(type, member) }, (view) => leads(view) && isPossible(view));
-  const hasApplied = ({ database }: View, kind: string): boolean => database.applied.some((label) => label.endsWith(`:${kind} ${member}`));
+    giving(
+      cluster,
+      leader,
+      { kind: 'change', change: changeOf(type, member) },
+      (view) => leads(view) && isPossible(view),
+    );
+  const hasApplied = ({ database }: View, kind: string): boolean =>
+    database.applied.some((label) => label.endsWith(`:${kind} ${member}`));
   return {
     add: action(CHANGE_TYPES.add, (view) => !hasApplied(view, 'add')),
     remove: action(CHANGE_TYPES.remove, (view) => hasApplied(view, 'add') && !hasApplied(view, 'remove')),
@@ -86,9 +104,15 @@ function recoveryActions(cluster: Cluster, a: number, b: number): Record<string,
     };
   };
   const isListedBy = ({ response }: View): boolean => response.members.some((member) => member.id === id);
-  const hasPublished = (): boolean => cluster.members.some((each) => cluster.view(each).id !== id && cluster.view(each).database.applied.some((label) => label.endsWith(`:publish ${a}`)));
+  const hasPublished = (): boolean =>
+    cluster.members.some(
+      (each) =>
+        cluster.view(each).id !== id &&
+        cluster.view(each).database.applied.some((label) => label.endsWith(`:publish ${a}`)),
+    );
   // Excluded: a vote by a member of which no peer knows that it has run.
-  const mayLose = (own: View, other: View): boolean => own.phase === 'running' && isListedBy(other) && (!own.isJoinerThatVoted || hasPublished());
+  const mayLose = (own: View, other: View): boolean =>
+    own.phase === 'running' && isListedBy(other) && (!own.isJoinerThatVoted || hasPublished());
   const startEmpty = ({ response }: View): Input => ({ kind: 'start-empty', response });
   const rollBack = giving(cluster, a, { kind: 'roll-back' });
   const beat = giving(cluster, b, { kind: 'beat', peer: id }, leads);
@@ -96,8 +120,14 @@ function recoveryActions(cluster: Cluster, a: number, b: number): Record<string,
     'lose-disk': asking(mayLose, startEmpty),
     'lose-wal': asking(mayLose, ({ response }) => ({ kind: 'lose-wal', response })),
     join: asking((own, other) => own.phase === 'off' && isListedBy(other), startEmpty),
-    query: asking(({ phase }) => phase === 'checking', ({ response }) => ({ kind: 'query', peer, response })),
-    adopt: asking((own, other) => own.isDamaged && !other.isDamaged && other.database.applied.length > 0, ({ database }) => ({ kind: 'adopt', database })),
+    query: asking(
+      ({ phase }) => phase === 'checking',
+      ({ response }) => ({ kind: 'query', peer, response }),
+    ),
+    adopt: asking(
+      (own, other) => own.isDamaged && !other.isDamaged && other.database.applied.length > 0,
+      ({ database }) => ({ kind: 'adopt', database }),
+    ),
     // Excluded: a rollback that the member's first message, a leader's heartbeat, does not reveal.
     'roll-back': () => {
       cluster.cut(b, a);

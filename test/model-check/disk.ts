@@ -25,7 +25,10 @@ export const CHANGE_TYPES = { add: ConfChangeType.ConfChangeAddNode, remove: Con
 
 export const EMPTY_DISK: Disk = {
   hardState: { term: 0, vote: NONE, commit: 0 },
-  database: { applied: [], confState: { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false } },
+  database: {
+    applied: [],
+    confState: { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false },
+  },
   isDamaged: false,
   entries: [],
   marker: undefined,
@@ -37,7 +40,9 @@ export function changeOf(type: number, member: number): ConfChange {
 
 export function bootstrapDisk({ voters, learners = 0 }: Scope): Disk {
   const entries = Array.from({ length: voters + learners }, (_, at): Entry => {
-    const { type, data } = encodeAnyConfChange(changeOf(at < voters ? CHANGE_TYPES.add : ConfChangeType.ConfChangeAddLearnerNode, at + 1));
+    const { type, data } = encodeAnyConfChange(
+      changeOf(at < voters ? CHANGE_TYPES.add : ConfChangeType.ConfChangeAddLearnerNode, at + 1),
+    );
     return { type, term: 1, index: at + 1, data };
   });
   return { ...EMPTY_DISK, entries, hardState: { term: 1, vote: NONE, commit: entries.length } };
@@ -76,7 +81,12 @@ export function withDatabase(disk: Disk, database: Database): Disk {
 /** The result of a repair that finds the WAL lost, together with the term and the vote. */
 export function withoutWal({ database }: Disk): Disk {
   const { index, term } = endOf(database.applied);
-  return { ...EMPTY_DISK, database, hardState: { term, vote: NONE, commit: index }, marker: { isCertain: true, rollbackTerm: term } };
+  return {
+    ...EMPTY_DISK,
+    database,
+    hardState: { term, vote: NONE, commit: index },
+    marker: { isCertain: true, rollbackTerm: term },
+  };
 }
 
 /** The result of a repair that gives up an intact log and the database. */

@@ -2,13 +2,22 @@
 
 const IGNORED: ReadonlySet<string> = new Set([
   // Constant, or reached by another path.
-  ...['scope', 'limits', 'logger', '$random', '$log', '$raft'],
+  'scope',
+  'limits',
+  'logger',
+  '$random',
+  '$log',
+  '$raft',
   // Timeouts are actions, and check-quorum is off, so no decision reads these.
-  ...['electionElapsed', 'heartbeatElapsed', 'randomizedElectionTicks'],
+  'electionElapsed',
+  'heartbeatElapsed',
+  'randomizedElectionTicks',
   // Only the order of the pending writes matters.
-  ...['sequence', '$sequence'],
+  'sequence',
+  '$sequence',
   // No scope fills these windows.
-  ...['inflights', '$unsynced'],
+  'inflights',
+  '$unsynced',
 ]);
 
 let low = 0;

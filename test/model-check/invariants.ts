@@ -18,16 +18,22 @@ export function observe(history: History, view: View): History {
   const committed = [...history.committed, ...added];
   for (const labels of [log.slice(0, view.committed), view.database.applied]) {
     const at = labels.findIndex((label, index) => label !== committed[index]?.label);
-    if (at >= 0) throw new Error(`different entries: member ${id} commits "${labels[at]}" in place of "${committed[at]?.label}"`);
+    if (at >= 0)
+      throw new Error(`different entries: member ${id} commits "${labels[at]}" in place of "${committed[at]?.label}"`);
   }
   if (committed.filter(({ label }) => label.endsWith(':write')).length > 1) throw new Error('write applied twice');
 
   const known = history.leaders.find((leader) => leader.term === term);
-  if (isLeader && known !== undefined && known.id !== id) throw new Error(`two leaders: ${known.id} and ${id} in term ${term}`);
-  const leaders = isLeader && known === undefined ? [...history.leaders, { id, term, log }].sort((a, b) => a.term - b.term) : history.leaders;
+  if (isLeader && known !== undefined && known.id !== id)
+    throw new Error(`two leaders: ${known.id} and ${id} in term ${term}`);
+  const leaders =
+    isLeader && known === undefined
+      ? [...history.leaders, { id, term, log }].sort((a, b) => a.term - b.term)
+      : history.leaders;
   for (const leader of leaders) {
     const lost = committed.find((entry, at) => entry.term < leader.term && leader.log[at] !== entry.label);
-    if (lost !== undefined) throw new Error(`incomplete leader: ${leader.id} leads term ${leader.term} without "${lost.label}"`);
+    if (lost !== undefined)
+      throw new Error(`incomplete leader: ${leader.id} leads term ${leader.term} without "${lost.label}"`);
   }
   return { committed, leaders };
 }

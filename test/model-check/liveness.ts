@@ -31,7 +31,9 @@ export function heal(cluster: Cluster, actions: Actions): 'serves' | 'waits' {
 
 /** Whether a leader has committed in its term, and all of its members have applied its log and vote again. */
 function serves(views: readonly View[], committed: number): boolean {
-  const leader = views.find(({ isLeader, log, term }) => isLeader && log.length === committed && endOf(log).term === term);
+  const leader = views.find(
+    ({ isLeader, log, term }) => isLeader && log.length === committed && endOf(log).term === term,
+  );
   const isCaughtUp = ({ hasMarker, database }: View): boolean => !hasMarker && database.applied.length === committed;
   return leader?.response.members.every(({ id }) => isCaughtUp(views[Number(id) - 1] as View)) === true;
 }
@@ -44,15 +46,28 @@ function mayWait(views: readonly View[]): boolean {
   const intact = views.filter(({ phase, hasLostLog }) => phase === 'running' && !hasLostLog);
   const survivors = (voters: readonly bigint[]): number => intact.filter(({ id }) => voters.includes(id)).length;
   const lacksQuorum = (voters: readonly bigint[]): boolean => 2 * survivors(voters) <= voters.length;
-  const known = intact.map(({ id, database, log }) => ({ id, applied: votersAfter(database.applied), pending: votersAfter(log) }));
-  if (known.some(({ id, applied, pending }) => applied.length === 2 && applied.includes(id) && applied.join() === pending.join())) return false;
+  const known = intact.map(({ id, database, log }) => ({
+    id,
+    applied: votersAfter(database.applied),
+    pending: votersAfter(log),
+  }));
+  if (
+    known.some(
+      ({ id, applied, pending }) => applied.length === 2 && applied.includes(id) && applied.join() === pending.join(),
+    )
+  )
+    return false;
   const newest = views.reduce((a, b) => (a.committed >= b.committed ? a : b));
   const current = votersAfter(newest.log.slice(0, newest.committed));
-  return lacksQuorum(current) || known.some(({ applied, pending }) => [applied, pending].some((voters) => voters.length > 0 && lacksQuorum(voters)));
+  return (
+    lacksQuorum(current) ||
+    known.some(({ applied, pending }) => [applied, pending].some((voters) => voters.length > 0 && lacksQuorum(voters)))
+  );
 }
 
 function votersAfter(labels: readonly string[]): bigint[] {
-  const named = (kind: string): bigint[] => labels.filter((label) => label.includes(`:${kind} `)).map((label) => BigInt(label.slice(-1)));
+  const named = (kind: string): bigint[] =>
+    labels.filter((label) => label.includes(`:${kind} `)).map((label) => BigInt(label.slice(-1)));
   const removed = named('remove');
   return named('add').filter((id) => !removed.includes(id));
 }

@@ -49,7 +49,10 @@ export class MachineStates {
     if (known !== undefined) return known;
     const machine = this.#replay(state);
     const messages = machine.take(this.inputs.at(input));
-    const sent = messages.map((message) => ({ to: Number(message.to), input: this.inputs.idOf({ kind: 'receive', message }) }));
+    const sent = messages.map((message) => ({
+      to: Number(message.to),
+      input: this.inputs.idOf({ kind: 'receive', message }),
+    }));
     const transition = { state: this.#idOf(machine, { state, input }), sent };
     transitions.set(input, transition);
     this.#live.set(machine.id, { state: transition.state, machine });

@@ -9,8 +9,21 @@ import { Process, type Host } from './process.ts';
 import type { Scope } from './scopes.ts';
 
 export type PlainInput =
-  | 'timeout' | 'propose' | 'publish' | 'write' | 'compact' | 'stall' | 'sync' | 'pause' | 'resume'
-  | 'crash' | 'copy-disk' | 'roll-back' | 'damage' | 'discard-log' | 'conclude';
+  | 'timeout'
+  | 'propose'
+  | 'publish'
+  | 'write'
+  | 'compact'
+  | 'stall'
+  | 'sync'
+  | 'pause'
+  | 'resume'
+  | 'crash'
+  | 'copy-disk'
+  | 'roll-back'
+  | 'damage'
+  | 'discard-log'
+  | 'conclude';
 
 export type Input =
   | { readonly kind: PlainInput }
@@ -91,28 +104,50 @@ export class Machine implements Host {
   #run(process: Process, input: Input): void {
     const { raft } = process;
     switch (input.kind) {
-      case 'receive': return raft.step(input.message);
-      case 'timeout': return process.timeOut();
-      case 'beat': return sendHeartbeats(process.state);
-      case 'transfer': return raft.transferLeader(input.peer);
-      case 'propose': return void raft.propose([Buffer.from('put')]);
-      case 'publish': return void raft.propose([Buffer.from(`publish ${this.id}`)]);
-      case 'write': return process.write();
-      case 'read': return void raft.readIndex(Uint8Array.of(input.committed));
-      case 'change': return void raft.proposeConfChange(input.change);
-      case 'compact': return process.compact();
-      case 'adopt': return process.adopt(input.database);
-      case 'stall': return void (process.isStalled = true);
-      case 'sync': return process.writes.length > 0 ? process.sync() : undefined;
-      case 'pause': return void (process.isPaused = true);
-      case 'resume': return void (process.isStalled = process.isPaused = false);
-      case 'crash': return this.#boot(this.disk);
-      case 'copy-disk': return void (this.copy = this.disk);
-      case 'roll-back': return this.#boot(this.copy ?? this.disk);
-      case 'damage': return this.#boot({ ...this.disk, isDamaged: true });
-      case 'discard-log': return this.#boot(withDiscardedLog(this.disk));
-      case 'lose-wal': return this.#boot(withoutWal(this.disk));
-      default: return;
+      case 'receive':
+        return raft.step(input.message);
+      case 'timeout':
+        return process.timeOut();
+      case 'beat':
+        return sendHeartbeats(process.state);
+      case 'transfer':
+        return raft.transferLeader(input.peer);
+      case 'propose':
+        return void raft.propose([Buffer.from('put')]);
+      case 'publish':
+        return void raft.propose([Buffer.from(`publish ${this.id}`)]);
+      case 'write':
+        return process.write();
+      case 'read':
+        return void raft.readIndex(Uint8Array.of(input.committed));
+      case 'change':
+        return void raft.proposeConfChange(input.change);
+      case 'compact':
+        return process.compact();
+      case 'adopt':
+        return process.adopt(input.database);
+      case 'stall':
+        return void (process.isStalled = true);
+      case 'sync':
+        return process.writes.length > 0 ? process.sync() : undefined;
+      case 'pause':
+        return void (process.isPaused = true);
+      case 'resume':
+        return void (process.isStalled = process.isPaused = false);
+      case 'crash':
+        return this.#boot(this.disk);
+      case 'copy-disk':
+        return void (this.copy = this.disk);
+      case 'roll-back':
+        return this.#boot(this.copy ?? this.disk);
+      case 'damage':
+        return this.#boot({ ...this.disk, isDamaged: true });
+      case 'discard-log':
+        return this.#boot(withDiscardedLog(this.disk));
+      case 'lose-wal':
+        return this.#boot(withoutWal(this.disk));
+      default:
+        return;
     }
   }
 

@@ -17,7 +17,8 @@ const { values, positionals } = parseArgs({
 
 const bug = values.bug === undefined ? undefined : named(PLANTED_BUGS, values.bug);
 const names = positionals.length > 0 ? positionals : bug && Object.keys(bug.violations);
-const scopes = names?.map((name) => named(SCOPES, name)) ?? SCOPES.filter(({ isSlow }) => !(values.quick && isSlow === true));
+const scopes =
+  names?.map((name) => named(SCOPES, name)) ?? SCOPES.filter(({ isSlow }) => !(values.quick && isSlow === true));
 registerLoader(bug);
 const { search } = await import('./search.ts');
 
@@ -31,7 +32,8 @@ for (const scope of scopes) {
     `${scope.name}: ${verdict}; ${states} states of ${machineStates} machine states; ` +
       `healed samples: ${healed.serves} serve, ${healed.waits} wait; ${((user + system) / 1e6).toFixed(1)} s of CPU`,
   );
-  if (violation !== undefined) console.log(`  prefix: ${scope.prefix ?? 'none'}\n  trace: ${violation.trace.join('; ')}`);
+  if (violation !== undefined)
+    console.log(`  prefix: ${scope.prefix ?? 'none'}\n  trace: ${violation.trace.join('; ')}`);
   if (verdict !== 'exhausted') process.exitCode = 1;
 }
 
@@ -43,6 +45,7 @@ function verdictOf({ violation, isExhausted, unused }: Result): string {
 
 function named<T extends { readonly name: string }>(all: readonly T[], name: string): T {
   const found = all.find((each) => each.name === name);
-  if (found === undefined) throw new Error(`unknown name "${name}": use one of ${all.map((each) => each.name).join(', ')}`);
+  if (found === undefined)
+    throw new Error(`unknown name "${name}": use one of ${all.map((each) => each.name).join(', ')}`);
   return found;
 }

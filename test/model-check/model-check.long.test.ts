@@ -17,12 +17,14 @@ function modelCheck(...args: string[]): Promise<{ readonly hasFailed: boolean; r
 
 test('every quick scope is exhausted without a violation', TIMEOUT, async () => {
   const { hasFailed, output } = await modelCheck('--quick');
-  for (const { name } of SCOPES.filter(({ isSlow }) => isSlow !== true)) expect(output).toContain(`${name}: exhausted;`);
+  for (const { name } of SCOPES.filter(({ isSlow }) => isSlow !== true))
+    expect(output).toContain(`${name}: exhausted;`);
   expect(hasFailed).toBe(false);
 });
 
 test.each(PLANTED_BUGS)('the checker finds the planted bug $name', TIMEOUT, async ({ name, violations }) => {
   const { hasFailed, output } = await modelCheck('--bug', name);
-  for (const [scope, message] of Object.entries(violations)) expect(output).toMatch(new RegExp(`^${scope}: VIOLATION: .*${message}`, 'm'));
+  for (const [scope, message] of Object.entries(violations))
+    expect(output).toMatch(new RegExp(`^${scope}: VIOLATION: .*${message}`, 'm'));
   expect(hasFailed).toBe(true);
 });

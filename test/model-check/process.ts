@@ -65,7 +65,14 @@ export class Process {
       inflightMessagesMax: 2 ** 20,
       inflightBytesMax: 0,
       uncommittedBytesMax: 0,
-      initial: { hardState, confState: database.confState, snapshot: endOf(database.applied), entries, applied: this.applied.length, awaitsSnapshot: isDamaged },
+      initial: {
+        hardState,
+        confState: database.confState,
+        snapshot: endOf(database.applied),
+        entries,
+        applied: this.applied.length,
+        awaitsSnapshot: isDamaged,
+      },
       rejoining: marker && { ...marker, onCertain: markLoss },
       onRollback: markLoss,
       newRejoinEntry: () => Buffer.from(`rejoin ${host.id}.${++host.nonces}`),
@@ -97,7 +104,12 @@ export class Process {
   /** A client's write, which the member repeats if a leader change loses it. A scope may have only one. */
   write(): void {
     const proposals = new Proposals(Infinity);
-    const queue = new ProposalQueue({ raft: this.raft, clock: STOPPED_CLOCK, proposals, missedElections: new MissedElections() });
+    const queue = new ProposalQueue({
+      raft: this.raft,
+      clock: STOPPED_CLOCK,
+      proposals,
+      missedElections: new MissedElections(),
+    });
     const data = Buffer.from('write');
     proposals.add(WRITE_ID, { kind: 'put' } as Command, 0, data).catch(() => {});
     queue.add({ id: WRITE_ID, data });
@@ -142,15 +154,26 @@ export class Process {
     } while (raft.hasReady());
   }
 
-  #take({ sequence, snapshot, entries, mustSync, messages, messagesAfterAppend, committedEntries, readStates }: Ready): void {
+  #take({
+    sequence,
+    snapshot,
+    entries,
+    mustSync,
+    messages,
+    messagesAfterAppend,
+    committedEntries,
+    readStates,
+  }: Ready): void {
     const { term, vote, log } = this.state;
     if (snapshot !== undefined) this.base = databaseIn(snapshot);
     this.#send(messages);
     const hardState = mustSync ? { term, vote, commit: log.committed } : undefined;
-    if (mustSync || messagesAfterAppend.length > 0) this.writes.push({ sequence, snapshot, entries, hardState, messagesAfterAppend });
+    if (mustSync || messagesAfterAppend.length > 0)
+      this.writes.push({ sequence, snapshot, entries, hardState, messagesAfterAppend });
     this.unapplied.push(...committedEntries);
     // The context of a read is the highest index that was committed when it began.
-    for (const { index, context } of readStates) assert(index >= (context[0] as number), 'stale read', { index, committed: context[0] });
+    for (const { index, context } of readStates)
+      assert(index >= (context[0] as number), 'stale read', { index, committed: context[0] });
   }
 
   #apply(): void {

@@ -64,9 +64,15 @@ export function onVoteRequest(state: RaftState, message: Message): void {
   if (rules?.isTooEarly(message) === true) {
     const { committed: commit } = state.log;
     state.becomeFollower(state.term + 1, NONE);
-    state.send({ ...newMessage(MessageType.MsgVoteResp, message.from), reject: true, commit, logTerm: state.log.termAt(commit) ?? 0 });
+    state.send({
+      ...newMessage(MessageType.MsgVoteResp, message.from),
+      reject: true,
+      commit,
+      logTerm: state.log.termAt(commit) ?? 0,
+    });
     return;
   }
   onOrdinaryRequest(state, message);
-  if (message.type === MessageType.MsgVote && rules?.mayVoteFor(message) === false && state.vote === NONE) state.vote = state.id;
+  if (message.type === MessageType.MsgVote && rules?.mayVoteFor(message) === false && state.vote === NONE)
+    state.vote = state.id;
 }

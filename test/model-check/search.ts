@@ -69,7 +69,10 @@ export function search(scope: Scope, { statesMax, samples }: Limits): Result {
       healed[heal(cluster, actions)]++;
     }
   } catch (error) {
-    violation = { message: messageOf(error), trace: [...visited.pathTo(row).map((at) => (steps[at] as Step).name), attempted] };
+    violation = {
+      message: messageOf(error),
+      trace: [...visited.pathTo(row).map((at) => (steps[at] as Step).name), attempted],
+    };
   }
   const unused = patterns.filter((_, at) => isUsed[at] === false);
   return { states: visited.size, machineStates: cluster.machines.size, isExhausted, healed, unused, violation };

@@ -20,7 +20,8 @@ export class Visited {
     const table = this.#table;
     const mask = table.length - 1;
     let slot = this.#hash(state, 0) & mask;
-    for (; table[slot] !== 0; slot = (slot + 1) & mask) if (this.#covers((table[slot] as number) - 1, state, budgets)) return;
+    for (; table[slot] !== 0; slot = (slot + 1) & mask)
+      if (this.#covers((table[slot] as number) - 1, state, budgets)) return;
     const start = this.size * this.#rowWidth;
     this.#rows.set(state, start);
     this.#rows.set(budgets, start + state.length);
