@@ -19,7 +19,7 @@ const BATCHES = [
   [BACKGROUND_SEED_MIN, IS_FULL_LENGTH ? 25 : 0],
   [STALE_SEED_MIN, IS_FULL_LENGTH ? 100 : 20],
 ] as const;
-/** The short batches reach about 85% of the common situations. Which ones they miss depends on the schedules. */
+/** The short batches miss some common situations. Which ones depends on the schedules. */
 const MISSED_MAX = IS_FULL_LENGTH ? 0 : 30;
 const REPEATED_SEEDS = IS_FULL_LENGTH ? [3, 11, 42, 77, 130, BACKGROUND_SEED_MIN, STALE_SEED_MIN] : [STALE_SEED_MIN];
 /** Situations that are too rare for so few runs. A batch of 5000 must reach them. */
