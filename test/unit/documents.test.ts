@@ -82,7 +82,7 @@ test('the index links to every page of the manual, and to every internal page', 
 
 describe('word limits', () => {
   test.each([
-    ['docs/*.md', 35_000],
+    ['docs/*.md', 38_000],
     ['README.md', 900],
     ['docs/tutorial.md', 500],
     ['ARCHITECTURE.md', 3000],

@@ -1,6 +1,7 @@
 /** Settings of the continuous backup. */
 import { redactUrl } from '#core/base/redact-url.ts';
 import { invalidValue } from './config-error.ts';
+import type { ConfigWarning } from './config-warning.ts';
 import type { OptionValues } from './option-values.ts';
 import type { OptionName } from './options.ts';
 
@@ -11,6 +12,7 @@ export interface BackupConfig {
   readonly keyFile: string;
   readonly intervalMs: number;
   readonly snapshotMs: number;
+  /** Infinity: nothing expires by age. */
   readonly keepMs: number;
   /** 0 means no limit. */
   readonly keepSnapshots: number;
@@ -33,6 +35,8 @@ export interface RestoreFromConfig {
 
 const INTERVAL_MS_MIN = 100;
 const SNAPSHOT_MS_MIN = 60_000;
+/** A year in milliseconds, read as nanoseconds, is still below this. */
+const BARE_KEEP_MS_MIN = 60_000;
 
 /** Returns undefined if --backup-to is not set. */
 export function readBackupConfig(values: OptionValues): BackupConfig | undefined {
@@ -44,9 +48,20 @@ export function readBackupConfig(values: OptionValues): BackupConfig | undefined
     keyFile: values.get('backup-key-file'),
     intervalMs: atLeast(values, 'backup-interval', INTERVAL_MS_MIN, '100ms'),
     snapshotMs: atLeast(values, 'backup-snapshot-interval', SNAPSHOT_MS_MIN, '1m'),
-    keepMs: atLeast(values, 'backup-keep', 0, '0'),
+    keepMs: lacksKeepUnit(values) ? Infinity : atLeast(values, 'backup-keep', 0, '0'),
     keepSnapshots: values.get('backup-keep-snapshots'),
   };
+}
+
+export function backupWarnings(values: OptionValues): ConfigWarning[] {
+  if (!lacksKeepUnit(values)) return [];
+  const message = 'backup-keep without a unit counts nanoseconds; nothing expires by age until it has one, as in 30d';
+  return [{ message, fields: { value: values.text('backup-keep') } }];
+}
+
+/** Such a retention would delete every earlier restore point. A refusal would keep an upgraded member from starting. */
+function lacksKeepUnit(values: OptionValues): boolean {
+  return /^[1-9]\d*$/.test(values.text('backup-keep')) && values.get('backup-keep') < BARE_KEEP_MS_MIN;
 }
 
 /** Returns undefined if --restore-from is not set. */

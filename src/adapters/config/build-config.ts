@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { readAutoCompaction } from './auto-compaction.ts';
 import { authWarnings, readAuthConfig } from './auth-config.ts';
-import { readBackupConfig, readRestoreFromConfig } from './backup-config.ts';
+import { backupWarnings, readBackupConfig, readRestoreFromConfig } from './backup-config.ts';
 import type { ConfigWarning } from './config-warning.ts';
 import { readDiscoveryConfig } from './discovery-config.ts';
 import { gateOf, gatesWithoutEffect, readFeatureGates } from './feature-gates.ts';
@@ -267,6 +267,7 @@ function warningsOf(values: OptionValues, config: ServerConfig): ConfigWarning[]
     ...listenWarnings(values),
     ...logWarnings(values),
     ...authWarnings(values),
+    ...backupWarnings(values),
     ...tlsWarnings(values),
     ...limitWarnings(values, config),
   ];

@@ -1,6 +1,9 @@
 /** Writes and reads the member's ordinary configuration file. */
+import { isDeepStrictEqual } from 'node:util';
 import { stringify } from 'yaml';
-import { parseCommandLine } from '#adapters/config/command-line.ts';
+import { safeText } from '#core/base/key-text.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import { parseCommandLine, type CommandLine } from '#adapters/config/command-line.ts';
 import { parseConfigFile, parseYaml } from '#adapters/config/config-file.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { readText } from './files.ts';
@@ -10,6 +13,8 @@ import type { ListedMember } from './view.ts';
 
 /** Keys of a configuration file, with their values. */
 export type Options = Readonly<Record<string, unknown>>;
+
+export type CheckedConfig = Extract<CommandLine, { kind: 'run' }>;
 
 /** As in deploy/systemd/quorate.yaml. */
 export const DEFAULT_OPTIONS: Options = {
@@ -37,7 +42,7 @@ export interface Installed {
 export function readInstalled({ configFile }: Layout): Installed | undefined {
   const text = readText(configFile);
   if (text === undefined) return undefined;
-  const config = checkConfig(configFile, text);
+  const { config } = checkConfig(configFile, text);
   const clientUrl = config.advertiseClientUrls[0]?.text ?? '';
   const peerUrl = config.initialAdvertisePeerUrls[0]?.text ?? '';
   const machine = { name: config.name, address: hostAndPort(peerUrl).host, port: hostAndPort(clientUrl).port };
@@ -59,10 +64,57 @@ export function parseOptions(path: string, text: string): Options {
   return Object.fromEntries(Object.entries(options as Options).map(([key, value]) => [key.toLowerCase(), value]));
 }
 
-/** The keys that the server would ignore. Throws if a value is invalid. */
-export function ignoredKeys({ configFile }: Layout, options: Options): string[] {
-  const { warnings } = parseConfigFile(configFile, stringify(options, { version: '1.1' }));
-  return warnings.flatMap(({ fields: { key } }) => (typeof key === 'string' ? [key] : []));
+/** Parses the operator's settings, and checks each shared value. An error names `source`, such as `--settings FILE`. */
+export function parseGivenOptions(source: string, text: string): Options {
+  try {
+    const options = parseOptions(source, text);
+    parseConfigFile(source, optionsText(sharedOptions(options)));
+    return options;
+  } catch (error) {
+    throw new Error(messageOf(error).replace('--config-file ', ''), { cause: error });
+  }
+}
+
+export function optionsText(options: Options): string {
+  return stringify(options, { lineWidth: 0, version: '1.1' });
+}
+
+/** The server's warnings about a configuration, such as those of keys that it ignores. */
+export function warningLines({ warnings }: CheckedConfig): string[] {
+  return warnings.map(({ message, fields: { path: _path, ...fields } }) =>
+    safeText([message, ...Object.values(fields).map(String)].join(': ')),
+  );
+}
+
+/** `over` wins, key by key, also within a section. */
+export function mergeOptions(over: Options, base: Options): Options {
+  const merged = Object.entries(over).map(([key, value]): [string, unknown] => {
+    const other = base[key];
+    return [key, isSection(value) && isSection(other) ? mergeOptions(value, other) : value];
+  });
+  return { ...base, ...Object.fromEntries(merged) };
+}
+
+/** The values that are set, with the keys of a section as `section.key`. */
+export function flatOptions(options: Options, prefix = ''): Map<string, unknown> {
+  return new Map(
+    Object.entries(options).flatMap(([key, value]): [string, unknown][] => {
+      if (isSection(value)) return [...flatOptions(value, `${prefix}${key}.`)];
+      return value === null || value === undefined ? [] : [[prefix + key, value]];
+    }),
+  );
+}
+
+/** The keys that `wanted` sets, and that have another value in `actual`. */
+export function unmetKeys(wanted: Options, actual: Options): string[] {
+  const found = flatOptions(actual);
+  return [...flatOptions(wanted)].flatMap(([key, value]) =>
+    isDeepStrictEqual(value, found.get(key) ?? '') ? [] : key,
+  );
+}
+
+function isSection(value: unknown): value is Options {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** The options that all members of a cluster have in common. */
@@ -109,7 +161,7 @@ export function configText({ layout, isManaged }: Host, member: MemberConfig): s
     ...tls('client-transport-security', 'server'),
     ...tls('peer-transport-security', 'peer'),
   };
-  const text = stringify(all, { lineWidth: 0, version: '1.1' });
+  const text = optionsText(all);
   checkConfig(layout.configFile, text);
   return text;
 }
@@ -126,10 +178,11 @@ function addresses(machine: Machine, withLoopback: boolean): Options {
   };
 }
 
-function checkConfig(path: string, text: string): ServerConfig {
+/** Throws unless the server accepts the text. */
+export function checkConfig(path: string, text: string): CheckedConfig {
   const hasWal = (): boolean => true;
   const command = parseCommandLine([`--config-file=${path}`], {}, () => text, hasWal);
-  if (command.kind === 'run') return command.config;
+  if (command.kind === 'run') return command;
   throw new Error(`the member's settings are invalid: ${command.kind === 'error' ? command.line : command.text}`);
 }
 

@@ -34,7 +34,7 @@ export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
     },
   };
   if (checkMachine(setup)) {
-    const intent = `The cluster exists already. ${host.layout.configFile} stays as it is, whatever the options.`;
+    const intent = `The cluster exists already. ${host.layout.configFile} stays as it is.`;
     return runSteps(context, intent, [start]);
   }
   await checkPorts(context, machine);

@@ -2,13 +2,14 @@
 import { lstatSync } from 'node:fs';
 import { requireInstalled } from './config-file.ts';
 import { readText, SECRET, writeFile } from './files.ts';
-import { checkAddress, checkName, checkPort, type MachineChoice } from './machine.ts';
+import { pairOf } from './host.ts';
+import { checkAddress, checkName, checkPort, extraNamesIn, type MachineChoice } from './machine.ts';
 import { readRecord } from './record.ts';
 import { completeSettings, installedSettings, mergeSettings } from './settings.ts';
 import type { ClusterSettings, SettingsChoice } from './settings.ts';
 import { briefly, observeQuorum, retry, type Context } from './steps.ts';
 import { endpointsOf } from './view.ts';
-import { Authority } from './authority.ts';
+import { Authority, hostsOf } from './authority.ts';
 
 const KIND = 'quorate-invitation-1';
 
@@ -35,7 +36,16 @@ export async function invite(context: Context, machine: MachineChoice, given: Se
   const endpoints = [installed.clientUrl, ...(readRecord(layout)?.endpoints ?? [])];
   const view = await retry(briefly(context), () => observeQuorum(context.connect(), endpoints));
   context.report.warn("the invitation holds the CA's key: it is a permanent root credential");
-  return { kind: KIND, clusterId: view.clusterId, endpoints: endpointsOf(view.members), machine, settings };
+  const inherited = extraNamesIn(hostsOf(readText(pairOf(layout, 'server').cert) ?? ''), installed.machine);
+  const extraNames = [...new Set([...(machine.extraNames ?? []), ...inherited].map(checkAddress))];
+  if (extraNames.length > 0) context.report.say(`The new certificates will also name ${extraNames.join(', ')}.`);
+  return {
+    kind: KIND,
+    clusterId: view.clusterId,
+    endpoints: endpointsOf(view.members),
+    machine: { ...machine, extraNames },
+    settings,
+  };
 }
 
 /** An existing file may be the last copy of other keys, or a device such as /dev/stdout. */

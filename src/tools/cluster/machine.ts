@@ -21,7 +21,7 @@ export interface Machine {
 
 export type MachineChoice = { readonly [Key in keyof Machine]?: Machine[Key] | undefined };
 
-/** The first of the choices that sets a field wins. `addresses`: those of the machine's interfaces. */
+/** The first of the choices that sets a field wins, and the further names add up. `addresses`: those of the machine's interfaces. */
 export function chooseMachine(choices: readonly MachineChoice[], addresses: readonly string[]): Machine {
   const chosen = <Key extends keyof Machine>(key: Key): MachineChoice[Key] =>
     choices.find((choice) => choice[key] !== undefined)?.[key];
@@ -29,8 +29,16 @@ export function chooseMachine(choices: readonly MachineChoice[], addresses: read
     name: checkName(chosen('name') ?? hostname().replace(/\..*/, '')),
     address: checkAddress(chosen('address') ?? onlyAddress(addresses)),
     port: checkPort(chosen('port') ?? DEFAULT_PORT),
-    extraNames: (chosen('extraNames') ?? []).map(checkAddress),
+    extraNames: [...new Set(choices.flatMap(({ extraNames = [] }) => extraNames.map(checkAddress)))],
   };
+}
+
+/** The names in a member's certificate that do not stand for its machine, such as a load balancer's. */
+export function extraNamesIn(hosts: readonly string[], { name, address }: Omit<Machine, 'extraNames'>): string[] {
+  const own = [name, address, ...LOOPBACK];
+  return hosts.filter(
+    (host) => !own.includes(host) && host !== '0.0.0.0' && host !== '::' && (isIP(host) !== 0 || HOST_NAME.test(host)),
+  );
 }
 
 function onlyAddress(addresses: readonly string[]): string {

@@ -6,10 +6,11 @@
  * 3. `finish` drops the old CA, once every member presents a certificate of the new one.
  */
 import { statSync } from 'node:fs';
+import { basename } from 'node:path';
 import { DAY_MS } from '#core/base/human-duration.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { Authority, certificatesIn, isSameKey, newKey } from './authority.ts';
-import { readCa, renewalSteps } from './certs.ts';
+import { listCertificates, readCa, renewalSteps } from './certs.ts';
 import { requireInstalled } from './config-file.ts';
 import { asidePath, PUBLIC, readText, replaceFile, SECRET, writeFile } from './files.ts';
 import { pairOf } from './host.ts';
@@ -30,6 +31,7 @@ export async function rotateCa(context: Context, phase: Phase, pem: string): Pro
   const isTrusted = trusted.some(({ raw }) => raw.equals(next.certificate.raw));
   if (phase !== 'trust' && !isTrusted)
     throw new Error('this machine does not trust the new CA: run --phase trust first');
+  checkClients(context, phase, next);
   const trust = (bundle: string): void =>
     replaceFile(layout.caCertificates, bundle, PUBLIC, statSync(layout.caCertificates));
   const oldKey = readText(layout.caKey);
@@ -58,6 +60,23 @@ export async function rotateCa(context: Context, phase: Phase, pem: string): Pro
     ],
   };
   await runSteps(context, `Rotating to the CA ${next.certificate.subject}: phase ${phase}.`, steps[phase]());
+}
+
+/** This machine knows only the clients whose certificates it has issued. */
+function checkClients({ host: { layout }, report }: Context, phase: Phase, next: Authority): void {
+  const names = listCertificates(layout)
+    .filter(({ kind, state }) => kind === 'client' && state !== 'expired' && state !== 'untrusted')
+    .filter(({ path }) => certificatesIn(readText(path) ?? '')[0]?.verify(next.certificate.publicKey) === false)
+    .map(({ path }) => basename(path, '.crt'))
+    .join(', ');
+  if (names === '') return;
+  if (phase === 'finish') {
+    throw new Error(
+      `this phase would lock out the clients ${names}: run \`quorate certs issue\` for each, and copy the result. ` +
+        `If a client is retired, or got its new certificate elsewhere, delete its file from ${layout.clientsDir}`,
+    );
+  }
+  report.warn(`the clients ${names} need the new ca.crt before --phase sign, and new certificates after it`);
 }
 
 /** Connects to both ports of every member with a certificate of the new CA, and trusts only `ca`. */

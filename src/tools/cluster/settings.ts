@@ -1,7 +1,8 @@
 /** What all members of a cluster share: the CA, the options, and what the backup needs. */
 import { randomBytes } from 'node:crypto';
+import { keyId, parseEncryptionKey } from '#adapters/backup/key.ts';
 import { Authority, newKey, onlyCertificates } from './authority.ts';
-import { sharedOptions, type Installed, type Options } from './config-file.ts';
+import { mergeOptions, sharedOptions, type Installed, type Options } from './config-file.ts';
 import { readBytes, readText } from './files.ts';
 import type { Layout } from './host.ts';
 
@@ -23,20 +24,21 @@ export interface ClusterSettings {
 
 export type SettingsChoice = { readonly [Key in keyof ClusterSettings]?: ClusterSettings[Key] | undefined };
 
-/** The first of the choices that sets a field, an option or a variable wins. */
+/** The first of the choices that sets a field or an option wins. Variables are never mixed: a token fits only its own key. */
 export function mergeSettings(...choices: readonly SettingsChoice[]): SettingsChoice {
   const first = (key: 'caCertificates' | 'caKey' | 'backupKey'): string | undefined =>
     choices.find((choice) => choice[key] !== undefined)?.[key];
-  const merged = (key: 'options' | 'environment'): Options =>
-    Object.fromEntries(choices.toReversed().flatMap((choice) => Object.entries(choice[key] ?? {})));
-  const options = sharedOptions(merged('options'));
+  const options = sharedOptions(choices.reduce((over: Options, base) => mergeOptions(over, base.options ?? {}), {}));
+  const environment = choices
+    .map((choice) => backupVariables(choice.environment ?? {}))
+    .find((variables) => Object.keys(variables).length > 0);
   const backupUrl = backupUrlOf({ options });
   return {
     caCertificates: first('caCertificates'),
     caKey: first('caKey'),
     options,
     backupKey: backupUrl === undefined ? undefined : first('backupKey'),
-    environment: backupUrl?.startsWith('s3:') === true ? backupVariables(merged('environment')) : {},
+    environment: backupUrl?.startsWith('s3:') === true ? (environment ?? {}) : {},
   };
 }
 
@@ -81,11 +83,26 @@ export function backupUrlOf({ options }: SettingsChoice): string | undefined {
   return typeof url === 'string' && url !== '' ? url : undefined;
 }
 
-function backupVariables(all: Options): Environment {
+/** `plain` without a key. Throws if the key is unusable. */
+export function backupKeyIdOf({ backupKey }: SettingsChoice): string {
+  return keyId(
+    backupKey === undefined ? undefined : parseEncryptionKey('the backup key file', Buffer.from(backupKey, 'base64')),
+  );
+}
+
+export function backupVariables(all: Options): Environment {
   const entries = Object.entries(all).filter(
     ([name, value]) => BACKUP_VARIABLE.test(name) && typeof value === 'string',
   );
   return Object.fromEntries(entries) as Environment;
+}
+
+/** The S3 store reads the variables of this process, so the service's replace the shell's. */
+export function adoptEnvironment(environment: Environment): void {
+  if ('AWS_ACCESS_KEY_ID' in environment) delete process.env['AWS_PROFILE'];
+  for (const name of Object.keys(backupVariables(process.env)))
+    if (name !== 'AWS_EC2_METADATA_DISABLED') delete process.env[name];
+  Object.assign(process.env, environment);
 }
 
 /** Both systemd and a shell read this format. */

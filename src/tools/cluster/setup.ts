@@ -4,14 +4,12 @@ import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { DAY_MS } from '#core/base/human-duration.ts';
-import { safeText } from '#core/base/key-text.ts';
-import { parseEncryptionKey } from '#adapters/backup/key.ts';
 import { Authority, hostsOf, isSameKey, newKey } from './authority.ts';
-import { configText, ignoredKeys, readInstalled, type Installed } from './config-file.ts';
+import { checkConfig, configText, parseOptions, readInstalled, warningLines, type Installed } from './config-file.ts';
 import * as files from './files.ts';
 import { pairOf, ROLES } from './host.ts';
 import { clientUrlOf, subjectOf, type Machine } from './machine.ts';
-import { backupUrlOf, environmentText, type ClusterSettings } from './settings.ts';
+import { backupKeyIdOf, backupUrlOf, environmentText, type ClusterSettings } from './settings.ts';
 import { withStaging, type Staging } from './staging.ts';
 import { observeQuorum, Refusal, retry, type Context, type Step } from './steps.ts';
 import type { ClusterView, Credentials, ListedMember } from './view.ts';
@@ -22,6 +20,8 @@ export class Setup {
   readonly settings: ClusterSettings;
   /** As found before the command. */
   readonly installed: Installed | undefined;
+  /** The configuration that the command would write, without the peers. */
+  readonly planned: Pick<Installed, 'config' | 'options'>;
   readonly dataDir: string;
   readonly #authority: Authority;
 
@@ -40,9 +40,12 @@ export class Setup {
     context.host.checkPaths(this.#backupDir());
     this.#checkKeys();
     this.#checkClock();
-    this.#configText([]);
-    const ignored = ignoredKeys(context.host.layout, settings.options).map(safeText);
-    if (ignored.length > 0) context.report.warn(`the server ignores these settings: ${ignored.join(', ')}`);
+    const [path, text] = [context.host.layout.configFile, this.#configText([])];
+    const built = checkConfig(path, text);
+    this.planned = { config: built.config, options: parseOptions(path, text) };
+    for (const line of warningLines(built)) context.report.warn(line);
+    if (backupUrlOf(settings) !== undefined && settings.backupKey === undefined)
+      context.report.warn('this member has no backup key, so its backup is not encrypted: see --backup-key-file');
   }
 
   /** For requests before this machine has certificates. Both client and peer ports accept them. */
@@ -109,9 +112,8 @@ export class Setup {
     };
     if (!isSameKey(files.readText(layout.caKey) ?? caKey, caKey)) refuse(layout.caKey);
     if (backupKey === undefined) return;
-    const bytes = Buffer.from(backupKey, 'base64');
-    const idOf = (content: Buffer): string => parseEncryptionKey('the backup key file', content).id;
-    if (idOf(files.readBytes(layout.backupKey) ?? bytes) !== idOf(bytes)) refuse(layout.backupKey);
+    const stored = files.readBytes(layout.backupKey)?.toString('base64') ?? backupKey;
+    if (backupKeyIdOf({ backupKey: stored }) !== backupKeyIdOf({ backupKey })) refuse(layout.backupKey);
   }
 
   #checkClock(): void {

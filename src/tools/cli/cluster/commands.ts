@@ -39,6 +39,7 @@ const SETTINGS: OptionTable = {
   settings: string("a YAML file with server options for all members; it may be etcd's configuration file"),
   'backup-to': string('the URL of the continuous backup; S3 credentials come from the AWS_ variables'),
   'backup-key-file': string("the backup's key; init creates one by default"),
+  'store-credentials': { type: 'boolean', describe: "replace the backup's stored AWS_ variables with this shell's" },
 };
 const ENDPOINTS: OptionTable = { endpoints: string('client URLs of members, separated by commas') };
 const CONNECTION: OptionTable = {

@@ -5,15 +5,15 @@ import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { buffer as readStream } from 'node:stream/consumers';
 import { codeOf } from '#core/base/thrown.ts';
-import { parseOptions, readInstalled } from '../../cluster/config-file.ts';
-import { lockDirectory, SECRET, textOf, writeFile } from '../../cluster/files.ts';
+import { parseGivenOptions, readInstalled } from '../../cluster/config-file.ts';
+import { lockDirectory, readBytes, SECRET, textOf, writeFile } from '../../cluster/files.ts';
 import { folderHost } from '../../cluster/folder-host.ts';
 import { pairOf, type Host } from '../../cluster/host.ts';
+import type { Given } from '../../cluster/inputs.ts';
 import { parseInvitation, type Invitation } from '../../cluster/invitation.ts';
-import type { MachineChoice } from '../../cluster/machine.ts';
+import { checkAddress, type MachineChoice } from '../../cluster/machine.ts';
 import { programOf } from '../../cluster/program.ts';
 import { readRecord } from '../../cluster/record.ts';
-import type { SettingsChoice } from '../../cluster/settings.ts';
 import type { Context, Reporter } from '../../cluster/steps.ts';
 import { hasSystemd, systemdHost } from '../../cluster/systemd-host.ts';
 import type { Credentials } from '../../cluster/view.ts';
@@ -121,7 +121,7 @@ export function givenMachine(args: Args): MachineChoice {
   };
 }
 
-export function givenSettings(args: Args): SettingsChoice {
+export function givenSettings(args: Args): Given {
   const read = (name: string): Buffer | undefined => {
     const path = optional(args, name);
     return path === undefined ? undefined : readFileSync(path);
@@ -130,18 +130,21 @@ export function givenSettings(args: Args): SettingsChoice {
     const bytes = read(name);
     return bytes && textOf(text(args, name), bytes);
   };
-  const options = readAsText('settings') ?? '';
-  if (options.includes('PRIVATE KEY-----'))
+  const settings = readAsText('settings') ?? '';
+  if (settings.includes('PRIVATE KEY-----'))
     throw new BadArguments('--settings holds a private key, and all users can read the configuration file');
   const backupUrl = optional(args, 'backup-to');
+  const { 'backup-key-file': named, ...options } = parseGivenOptions(`--settings ${text(args, 'settings')}`, settings);
+  const keyFile = typeof named === 'string' && named !== '' ? named : undefined;
+  const backupKey = read('backup-key-file') ?? (keyFile === undefined ? undefined : readBytes(keyFile));
   return {
     caCertificates: readAsText('cacert'),
     caKey: readAsText('ca-key'),
-    options: {
-      ...parseOptions(text(args, 'settings'), options),
-      ...(backupUrl !== undefined && { 'backup-to': backupUrl }),
-    },
-    backupKey: read('backup-key-file')?.toString('base64'),
+    options: { ...options, ...(backupUrl !== undefined && { 'backup-to': backupUrl }) },
+    extraNames: listOf(args, 'san').map(checkAddress),
+    backupKey: backupKey?.toString('base64'),
+    missingKeyFile: backupKey === undefined ? keyFile : undefined,
+    storesCredentials: args['store-credentials'] === true,
     environment: process.env as Record<string, string>,
   };
 }

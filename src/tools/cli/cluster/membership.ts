@@ -6,12 +6,13 @@ import { bootstrapDirectory } from '#member/offline/offline-member.ts';
 import { DEFAULT_OPTIONS, readInstalled, requireInstalled } from '../../cluster/config-file.ts';
 import { SECRET } from '../../cluster/files.ts';
 import { init } from '../../cluster/init.ts';
+import { chooseSettings, requireApplied, warnOfOwnKeys } from '../../cluster/inputs.ts';
 import { invite, saveInvitation } from '../../cluster/invitation.ts';
 import { join } from '../../cluster/join.ts';
 import { findMember, leave } from '../../cluster/leave.ts';
 import { chooseMachine, clientUrlOf, interfaceAddresses, type MachineChoice } from '../../cluster/machine.ts';
 import { sizeWarning, whyNotStop } from '../../cluster/quorum.ts';
-import { completeSettings, installedSettings, mergeSettings, withNewKeys } from '../../cluster/settings.ts';
+import { completeSettings, installedSettings, withNewKeys } from '../../cluster/settings.ts';
 import type { SettingsChoice } from '../../cluster/settings.ts';
 import { Setup } from '../../cluster/setup.ts';
 import { retry, type Context } from '../../cluster/steps.ts';
@@ -32,10 +33,15 @@ export function runInit(context: Context, args: Args): Promise<Outcome> {
   return locked(context, async () => {
     const { layout, isManaged } = context.host;
     const installed = installedSettings(layout, readInstalled(layout));
-    const choice = mergeSettings(givenSettings(args), installed, { options: DEFAULT_OPTIONS });
+    const given = givenSettings(args);
+    // This command creates the key at that path.
+    const missingKeyFile = given.missingKeyFile === layout.backupKey ? undefined : given.missingKeyFile;
+    const choice = chooseSettings(context, { ...given, missingKeyFile }, installed, { options: DEFAULT_OPTIONS });
     if ('ca-key' in args && choice.caCertificates === undefined) throw new BadArguments('give --cacert with --ca-key');
     const setup = setupOf(context, args, {}, await withNewKeys(choice));
+    warnOfOwnKeys(setup, given);
     await init(setup, bootstrapDirectory);
+    requireApplied(setup, given);
     const { name } = setup.machine;
     const endpoint = clientUrlOf(setup.machine);
     const keys = [layout.caKey, layout.backupKey].filter((path) => existsSync(path));
@@ -81,15 +87,12 @@ export async function runJoin(context: Context, args: Args): Promise<Outcome> {
   const invitation = path === undefined ? undefined : await readInvitation(path);
   return locked(context, async () => {
     const given = givenSettings(args);
-    // The cluster's S3 credentials come before the shell's.
-    const settings = mergeSettings(
-      { environment: invitation?.settings.environment },
-      given,
-      invitation?.settings ?? {},
-    );
+    const settings = chooseSettings(context, given, invitation?.settings ?? {});
     const setup = setupOf(context, args, invitation?.machine ?? {}, settings);
+    warnOfOwnKeys(setup, given);
     const endpoints = [...givenEndpoints(args), ...(invitation?.endpoints ?? [])];
     const view = await join(setup, { endpoints, clusterId: invitation?.clusterId, replace: optional(args, 'replace') });
+    requireApplied(setup, given);
     const { name } = setup.machine;
     return changed(context, view, `${name} is a voter.`, { name });
   });

@@ -1,11 +1,12 @@
 /** Runs `recover`, and words its results. */
 import { resolve, sep } from 'node:path';
 import { readInstalled } from '../../cluster/config-file.ts';
+import { chooseSettings, requireApplied, warnOfOwnKeys } from '../../cluster/inputs.ts';
 import { clientUrlOf } from '../../cluster/machine.ts';
 import { realPathOf } from '../../cluster/program.ts';
 import { ownDirectories, planRecovery, recover, type RecoveryRequest } from '../../cluster/recover.ts';
 import { BACKUP, lossOf, type Survey } from '../../cluster/recovery-plan.ts';
-import { backupUrlOf, installedSettings, mergeSettings } from '../../cluster/settings.ts';
+import { adoptEnvironment, backupUrlOf, installedSettings } from '../../cluster/settings.ts';
 import type { Setup } from '../../cluster/setup.ts';
 import { stagingPathOf } from '../../cluster/staging.ts';
 import type { Context } from '../../cluster/steps.ts';
@@ -25,12 +26,12 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
   const invitation = 'invitation' in args ? await readInvitation(text(args, 'invitation') || '-') : undefined;
   return locked(context, async () => {
     const installed = installedSettings(host.layout, readInstalled(host.layout));
-    const known = mergeSettings(installed, invitation?.settings ?? {});
-    const settings = mergeSettings(givenSettings(args), known, { backupKey: invitation?.settings.backupKey });
+    const given = givenSettings(args);
+    const settings = chooseSettings(context, given, installed, invitation?.settings ?? {});
     // The invitation's name and address are those of the machine that it was made for.
-    const setup = setupOf(context, args, {}, settings);
-    // The S3 store reads the variables of this process.
-    Object.assign(process.env, setup.settings.environment);
+    const setup = setupOf(context, args, { extraNames: invitation?.machine.extraNames }, settings);
+    warnOfOwnKeys(setup, given);
+    adoptEnvironment(setup.settings.environment);
     const { dirs, from, generation, choice } = sourcesOf(setup, args);
     let states: object[] = [];
     const request: RecoveryRequest = {
@@ -45,6 +46,7 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
       },
     };
     const outcome = await (args['apply'] === true ? applied : planned)(setup, request);
+    if (args['apply'] === true) requireApplied(setup, given);
     return { ...outcome, json: { ...outcome.json, states } };
   });
 }

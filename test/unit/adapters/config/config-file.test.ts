@@ -214,3 +214,12 @@ describe('a duration in a configuration file', () => {
     for (const name of names) expect(fileFailure(`${name}: 5s`)).toContain('a whole number of nanoseconds');
   });
 });
+
+test.for([
+  ['30', Infinity],
+  ['2592000000', Infinity],
+  ['30s', 30_000],
+  ['0', 0],
+] as const)('backup-keep: %s keeps %d ms', ([value, keepMs]) => {
+  expect(fromFile(`backup-to: file:///b\nbackup-keep: ${value}`).backup?.keepMs).toBe(keepMs);
+});

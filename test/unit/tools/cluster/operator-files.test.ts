@@ -1,7 +1,6 @@
 /** The files that an operator gives to the cluster commands: a CA, certificates, settings and invitations. No member runs. */
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync, symlinkSync } from 'node:fs';
 import { request } from 'node:https';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execFileSync } from 'node:child_process';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -15,7 +14,7 @@ import { chooseMachine } from '#tools/cluster/machine.ts';
 import { checkInbound } from '#tools/cluster/preflight.ts';
 import { systemdHost } from '#tools/cluster/systemd-host.ts';
 import { lacks, LINUX, program } from '../../../support/needs.ts';
-import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
+import { Folder } from './folder.ts';
 
 const SILENT = { say: () => {}, note: () => {}, warn: () => {} };
 const INIT = ['init', '--name', 'q1', '--address', '127.0.0.1', '--port', '9861'];
@@ -24,28 +23,6 @@ const ENCODINGS = {
   'UTF-8 with a byte-order mark': (text: string) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`),
   'UTF-16': (text: string) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`, 'utf16le'),
 };
-
-class Folder {
-  readonly dir = mkdtempSync(join(tmpdir(), "quorate 100% 'files'-"));
-
-  constructor() {
-    onTestFinished(() => rmSync(this.dir, { recursive: true }));
-  }
-
-  run(...words: string[]): Promise<CommandResult> {
-    return runQuorate(...words, '--dir', this.dir);
-  }
-
-  read(name: string): string {
-    return readFileSync(join(this.dir, name), 'utf8');
-  }
-
-  /** Returns the path. */
-  write(name: string, content: string | Buffer): string {
-    writeFileSync(join(this.dir, name), content);
-    return join(this.dir, name);
-  }
-}
 
 async function newCa(name: string): Promise<{ authority: Authority; cert: string; key: string }> {
   const key = newKey();

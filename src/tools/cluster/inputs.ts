@@ -1,0 +1,79 @@
+/** Combines the operator's input with the stored settings. Each input is applied, or reported as not applied. */
+import { safeText } from '#core/base/key-text.ts';
+import { hostsOf } from './authority.ts';
+import { requireInstalled, unmetKeys, type Options } from './config-file.ts';
+import { readText } from './files.ts';
+import { pairOf } from './host.ts';
+import { backupKeyIdOf, backupUrlOf, backupVariables, installedSettings, mergeSettings } from './settings.ts';
+import type { Environment, SettingsChoice } from './settings.ts';
+import type { Setup } from './setup.ts';
+import type { Context } from './steps.ts';
+
+/** `environment` is the shell's. */
+export interface Given extends SettingsChoice {
+  readonly options: Options;
+  readonly extraNames?: readonly string[] | undefined;
+  /** The settings name this backup-key-file, which does not exist. */
+  readonly missingKeyFile?: string | undefined;
+  /** The shell's variables replace the stored ones. */
+  readonly storesCredentials?: boolean;
+}
+
+/** The input comes before the `stored` choices, except that a known backup keeps its variables. */
+export function chooseSettings(context: Context, given: Given, ...stored: readonly SettingsChoice[]): SettingsChoice {
+  const { report } = context;
+  const known = mergeSettings(...stored);
+  const url = backupUrlOf(given) ?? backupUrlOf(known);
+  const keepsVariables = given.storesCredentials !== true && url === backupUrlOf(known);
+  const choice = mergeSettings(keepsVariables ? { environment: known.environment } : {}, given, ...stored);
+  if (url === undefined && (given.backupKey ?? given.missingKeyFile) !== undefined)
+    report.warn('the backup key is not used, because there is no --backup-to');
+  else if (given.missingKeyFile !== undefined) {
+    const problem = `the backup-key-file of --settings, ${given.missingKeyFile}, does not exist`;
+    if (choice.backupKey === undefined) throw new Error(`${problem}: copy it there, or give --backup-key-file`);
+    report.warn(`${problem}, so the cluster's key is used`);
+  }
+  const shell = url?.startsWith('s3:') === true ? backupVariables(given.environment ?? {}) : {};
+  if (given.storesCredentials === true && Object.keys(shell).length === 0)
+    throw new Error('--store-credentials needs an S3 backup, and AWS_ variables in this shell');
+  const [taken, unused] = [unmetNames(choice.environment, known.environment), unmetNames(shell, choice.environment)];
+  if (taken !== '')
+    report.warn(`storing this shell's ${taken} in ${context.host.layout.environmentFile}; invitations will hold them`);
+  if (unused !== '')
+    report.warn(`the backup keeps its stored variables; to use this shell's ${unused}, add --store-credentials`);
+  return choice;
+}
+
+function unmetNames(wanted: Environment = {}, actual: Environment = {}): string {
+  return unmetKeys(wanted, actual).sort().join(', ');
+}
+
+/** Call before any change. The settings may be another member's configuration file, so these keys are no error. */
+export function warnOfOwnKeys({ context, planned }: Setup, given: Given): void {
+  const keys = unmetKeys(given.options, planned.options).map(safeText);
+  if (keys.length > 0)
+    context.report.warn(`this command chooses these settings itself, and does not apply them: ${keys.join(', ')}`);
+}
+
+/** Call at the end. A command that finds its member set up leaves the files as they are. */
+export function requireApplied({ context, planned, settings }: Setup, given: Given): void {
+  const { layout } = context.host;
+  const installed = requireInstalled(layout);
+  const actual = installedSettings(layout, installed);
+  const ownKeys = unmetKeys(given.options, planned.options);
+  const hosts = hostsOf(readText(pairOf(layout, 'server').cert) ?? '');
+  const lacksKey = given.backupKey !== undefined && backupKeyIdOf(settings) !== backupKeyIdOf(actual);
+  const lacksVariables =
+    given.storesCredentials === true && unmetNames(settings.environment, actual.environment) !== '';
+  const unmet = [
+    ...unmetKeys(given.options, installed.options).filter((key) => !ownKeys.includes(key)),
+    ...(lacksKey ? ['backup-key-file'] : []),
+    ...(lacksVariables ? ['--store-credentials'] : []),
+    ...(given.extraNames ?? []).filter((name) => !hosts.includes(name)).map((name) => `--san ${name}`),
+  ];
+  if (unmet.length === 0) return;
+  throw new Error(
+    `the member was set up before, so these are not in effect: ${unmet.map(safeText).join(', ')}. ` +
+      `Omit them; to change a setting, edit ${layout.configFile} and restart the member`,
+  );
+}
