@@ -3,6 +3,7 @@ import { GenerationAge, type Observation } from './ages.ts';
 import { parseClockRecord, type ClockRecord } from './clock-records.ts';
 import type { StoredObject } from './object-store.ts';
 import { generationText, haveSameCluster, parseObjectName, type GenerationName, type RestorePoint } from './names.ts';
+import { parseOriginRecord, type Origin } from './origin.ts';
 import type { TimeCut } from './time-cut.ts';
 import { elapsedAtIndex, lastTimeMs, timelineOf } from './timeline.ts';
 
@@ -19,6 +20,8 @@ export interface StoredLog extends StoredSnapshot {
 
 export type StoredClockRecord = ClockRecord & { readonly name: string };
 
+export type StoredOrigin = Origin & { readonly name: string };
+
 export interface Generation {
   readonly name: GenerationName;
   readonly text: string;
@@ -26,6 +29,8 @@ export interface Generation {
   readonly snapshots: readonly StoredSnapshot[];
   readonly logs: readonly StoredLog[];
   readonly clockRecords?: readonly StoredClockRecord[];
+  /** Members that were restored at different times may each record one. */
+  readonly origins?: readonly StoredOrigin[];
 }
 
 /** What a restore reads: a snapshot, and the log that follows it without a gap. */
@@ -44,25 +49,34 @@ interface Found {
   readonly snapshots: StoredSnapshot[];
   readonly logs: StoredLog[];
   readonly clockRecords: StoredClockRecord[];
+  readonly origins: StoredOrigin[];
 }
 
 /** Groups the objects into generations, oldest first. */
 export function readCatalog(objects: Iterable<StoredObject>): Generation[] {
   const found = new Map<string, Found>();
   for (const { name, bytes } of objects) {
-    const parsed = parseObjectName(name) ?? parseClockRecord(name);
+    const parsed = parseObjectName(name) ?? parseClockRecord(name) ?? parseOriginRecord(name);
     if (parsed === undefined) continue;
     const text = generationText(parsed.generation);
-    const generation = found.get(text) ?? { name: parsed.generation, snapshots: [], logs: [], clockRecords: [] };
+    const generation = found.get(text) ?? {
+      name: parsed.generation,
+      snapshots: [],
+      logs: [],
+      clockRecords: [],
+      origins: [],
+    };
     found.set(text, generation);
     if ('record' in parsed) generation.clockRecords.push({ ...parsed.record, name });
+    else if ('origin' in parsed) generation.origins.push({ ...parsed.origin, name });
     else if (parsed.kind === 'snapshot') generation.snapshots.push({ name, bytes, end: parsed.end });
     else generation.logs.push({ name, bytes, end: parsed.end, first: parsed.first });
   }
   return [...found]
-    .map(([text, { name, snapshots, logs, clockRecords }]) => ({
+    .map(([text, { name, snapshots, logs, clockRecords, origins }]) => ({
       name,
       text,
+      origins,
       snapshots: snapshots.sort((a, b) => a.end.index - b.end.index || a.end.timeMs - b.end.timeMs),
       logs: logs.sort((a, b) => a.first - b.first || a.end.index - b.end.index),
       clockRecords: clockRecords.sort((a, b) => a.index - b.index || a.sequence - b.sequence),
@@ -262,7 +276,7 @@ export function expired(
     return name.number < own.number && snapshots.length > 0;
   });
   return judged.flatMap(({ generation, isOld, hasEndedLongAgo }) => {
-    const { snapshots, logs, clockRecords = [], text } = generation;
+    const { snapshots, logs, clockRecords = [], origins = [], text } = generation;
     const isOwn = text === generationText(own);
     const countMax = isOwn && rules.keepSnapshots > 0 ? rules.keepSnapshots : Infinity;
     const lastOld = snapshots.findLastIndex(isOld);
@@ -280,10 +294,11 @@ export function expired(
       first === undefined ? !isOwn && (gone.length > 0 || isOld(log)) : log.end.index <= first.end.index;
     // A start record also orders its generation after the earlier ones, so it stays as long as they do.
     const hasEarlier = generation !== generations[0];
+    const isGone = first === undefined && !isOwn && hasEndedLongAgo;
     const isRecordOver = ({ index, kind }: StoredClockRecord): boolean =>
-      first === undefined ? !isOwn && hasEndedLongAgo : index < first.end.index && !(kind !== 'idle' && hasEarlier);
+      first === undefined ? isGone : index < first.end.index && !(kind !== 'idle' && hasEarlier);
     // The records go last: without them, the remaining stamps would look steady.
-    return [...logs.filter(isOver), ...gone, ...clockRecords.filter(isRecordOver)];
+    return [...logs.filter(isOver), ...gone, ...(isGone ? origins : []), ...clockRecords.filter(isRecordOver)];
   });
 }
 

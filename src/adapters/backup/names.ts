@@ -55,9 +55,13 @@ export function generationTag(clusterId: bigint, random: string): string {
   return clusterId.toString(16).padStart(CLUSTER_DIGITS, '0').slice(-CLUSTER_DIGITS) + random;
 }
 
+export function clusterTagOf({ tag }: GenerationName): string {
+  return tag.slice(0, CLUSTER_DIGITS);
+}
+
 /** Also true for 1 in 65,536 pairs of unrelated generations. */
 export function haveSameCluster(a: GenerationName, b: GenerationName): boolean {
-  return a.tag.startsWith(b.tag.slice(0, CLUSTER_DIGITS));
+  return a.tag.startsWith(clusterTagOf(b));
 }
 
 export function objectText(name: ObjectName): string {

@@ -25,6 +25,8 @@ export interface BackupPosition {
   logBytes: number;
   /** The name of the last log object that this member wrote. */
   lastLog?: string;
+  /** This member has stored the cluster's origin in the generation. */
+  hasOrigin?: boolean;
   /** Set once a later term has begun: the last state of `term`, beyond which this writer must not stamp. */
   final?: AppliedPoint & Pick<RestorePoint, 'mark'>;
 }

@@ -23,6 +23,7 @@ import type { RestorableState } from './inspection.ts';
 import { BackupLag } from './lag.ts';
 import { batchesOnDisk, type BackedUpMember } from './member-log.ts';
 import { generationText, objectText, type RestorePoint } from './names.ts';
+import { originText, type Origin } from './origin.ts';
 import { PositionFinder, type BackupPosition } from './position.ts';
 import { RecentEntries } from './recent-entries.ts';
 
@@ -49,6 +50,8 @@ export interface BackupWriterDeps {
   readonly member: BackedUpMember;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Set if this member's data was restored. */
+  readonly origin?: Origin | undefined;
   /** Generates the random part of a new generation's tag: 4 hexadecimal digits. */
   readonly randomTag?: () => string;
 }
@@ -69,7 +72,7 @@ export class BackupWriter {
   readonly #lag = new BackupLag();
   readonly #finder: PositionFinder;
   readonly #attempts: Attempts;
-  readonly #tasks: Record<'log' | 'removal' | 'snapshot' | 'merge' | 'idle', RetryState>;
+  readonly #tasks: Record<'log' | 'removal' | 'snapshot' | 'merge' | 'idle' | 'origin', RetryState>;
   #position: BackupPosition | undefined;
   /** The last entry that applied() has seen. */
   #lastSeen: Pick<Entry, 'index' | 'term'> | undefined;
@@ -111,6 +114,7 @@ export class BackupWriter {
       snapshot: attempts.add('writing a snapshot'),
       merge: attempts.add('merging small parts'),
       idle: attempts.add('recording the time'),
+      origin: attempts.add('recording the origin'),
     };
   }
 
@@ -364,6 +368,9 @@ export class BackupWriter {
       snapshot.failures = 0;
     }
     if (log.failures + snapshot.failures > 0) return;
+    const { origin } = this.#deps;
+    if (origin !== undefined && position.base !== undefined && position.hasOrigin !== true)
+      await this.#whenDue(this.#tasks.origin, 0, () => this.#recordOrigin(position, origin));
     if (clock.monotonicMs() - this.#stampedMs < mergeMs) idle.failures = 0;
     else await this.#whenDue(idle, 0, () => this.#recordIdleTime(position));
     if (!this.#isListingIncomplete) await this.#whenDue(merge, mergeMs, () => this.#merge(position));
@@ -434,6 +441,12 @@ export class BackupWriter {
       if (position.base === undefined || point.index !== position.end?.index) return;
       await this.#create(clockRecordText(position.generation, position.stamps.idleRecord(point)), point.index, []);
     });
+  }
+
+  async #recordOrigin(position: BackupPosition, origin: Origin): Promise<void> {
+    const name = `${generationText(position.generation)}/${originText(origin)}`;
+    await this.#deps.archive.write(name, [], this.#stopping.signal);
+    position.hasOrigin = true;
   }
 
   /** The removal of old objects compares the listing with what was written. */

@@ -1,6 +1,7 @@
 /** `quorate restore`: point-in-time restore of a backup into a new data directory. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { originOf } from '#adapters/backup/branches.ts';
 import type { Chain, Generation } from '#adapters/backup/catalog.ts';
 import { keyId, type BackupKey } from '#adapters/backup/key.ts';
 import { ObjectMissing, type ObjectStore } from '#adapters/backup/object-store.ts';
@@ -154,7 +155,7 @@ async function restoreOnce(
   options.checkVoters?.(voters);
   const highest = Math.max(revision, highestRevision(generations), options.revisionSeen ?? 0);
   const bumpRevision = exact ? 0 : highest - revision + REVISIONS_AHEAD;
-  const markers = options.markersFor?.(generations);
+  const markers = { ...options.markersFor?.(generations), origin: originOf(generations, chain.generation, revision) };
   await restore({ ...options, file, skipHashCheck: !hasHash, bumpRevision, markers, isLocked: true });
   const others = otherChoices(generations, target, chain).map((other) => stateOf(other, target));
   const warnings = [...damaged.values()].map((problem) => `${problem}; restored from ${chain.snapshot.name} instead`);

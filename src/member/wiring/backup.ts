@@ -9,9 +9,11 @@ import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { RootLogger } from '#adapters/observability/logger.ts';
 import type { MetricRegistry } from '#adapters/observability/metric-registry.ts';
 import { readGivenFile } from '#adapters/platform/given-files.ts';
+import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { Scope } from '#server/scope.ts';
+import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
 import type { ListBackup } from './backup-overview.ts';
 import type { StaleDataCheck } from './stale-data-check.ts';
 
@@ -71,6 +73,7 @@ export async function openBackup(
     const writer = new Writer({
       settings: { ...backup, mergeMs: HOUR_MS, finishMs: finishBackupMs(config) },
       keyId: id,
+      origin: new DataDirectory(new NodeFileSystem(), config).read('origin'),
       archive: staleCheck === undefined ? archive : withCheckedListing(archive, staleCheck),
       member,
       clock,

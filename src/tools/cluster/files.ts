@@ -89,6 +89,10 @@ export function hasData(dataDir: string): boolean {
   return fs.existsSync(join(dataDir, MEMBER_DIR));
 }
 
+export function isFile(path: string): boolean {
+  return fs.existsSync(path) && fs.statSync(path).isFile();
+}
+
 /** Makes a tree that this process has written durable, and then gives it to `owner`. */
 export function handOver(dir: string, owner: Owner | undefined): void {
   for (const path of [...pathsBelow(dir).reverse(), dir]) {
@@ -100,7 +104,7 @@ export function handOver(dir: string, owner: Owner | undefined): void {
 /** Counts nothing while files come and go. */
 export function treeBytes(dir: string): number {
   try {
-    return pathsBelow(dir).reduce((sum, path) => sum + 512 * fs.lstatSync(path).blocks, 0);
+    return (isFile(dir) ? [dir] : pathsBelow(dir)).reduce((sum, path) => sum + 512 * fs.lstatSync(path).blocks, 0);
   } catch {
     return 0;
   }

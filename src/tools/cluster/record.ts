@@ -34,6 +34,7 @@ export interface RecoverRecord {
   /** The state in the new data directory, and the voters of its old cluster. */
   readonly source: string;
   readonly revision: number;
+  readonly clusterTag?: string | undefined;
   readonly voters: readonly ListedMember[];
   /** Where the old data goes, if there is any. */
   readonly asideDir?: string | undefined;

@@ -9,6 +9,7 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
+import type { Growth } from '#adapters/backup/branches.ts';
 import { asidePath, hasData, treeBytes } from './files.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { requireNoQuorum } from './own-member.ts';
@@ -17,6 +18,7 @@ import { readRecord, writeRecord, type RecoverRecord } from './record.ts';
 import {
   BACKUP,
   chooseCandidate,
+  growthText,
   maybeNewer,
   recoveryObstacles,
   type Candidate,
@@ -35,7 +37,7 @@ export interface NewIdentity {
 }
 
 export interface Restored {
-  /** Before it was raised. */
+  /** The last one that is known to be committed, before it was raised. */
   readonly revision: number;
   /** Of the old cluster. */
   readonly voters: readonly ListedMember[];
@@ -49,6 +51,8 @@ export interface Survivors {
   rehearse(candidate: Candidate): Promise<Restored>;
   /** For the backup, those of its latest generation. `workDir` is a free path for a copy; by default, one in TMPDIR. */
   votersOf(source: string, workDir?: string): Promise<readonly ListedMember[]>;
+  /** What the backup has gained since the survey, and in at least `watchMs`. Nothing if it is unreachable. */
+  growth(clusterTag: string | undefined, watchMs: number): Promise<readonly Growth[]>;
 }
 
 export interface RecoveryRequest {
@@ -76,7 +80,10 @@ export interface Recovered {
 }
 
 const START = 'Start the member';
-const CHOOSE = 'cannot tell which state is the newest: choose one with --from';
+const CHOOSE = 'cannot tell which state is the newest: choose one with --from, or with --generation';
+/** A cluster under writes extends its backup within this many intervals. */
+const WATCH_INTERVALS = 3;
+const WATCH_MS_MAX = 30_000;
 
 /** Changes nothing, but stops this machine's member while it reads the directory. */
 export function planRecovery(setup: Setup, request: RecoveryRequest): Promise<RecoveryPlan> {
@@ -89,7 +96,10 @@ export function planRecovery(setup: Setup, request: RecoveryRequest): Promise<Re
     warnOfUnlisted(setup, voters, request);
     return {
       chosen: { ...chosen, revision: restored.revision },
-      obstacles: await obstaclesOf(setup, voters, request.gone),
+      obstacles: [
+        ...(await liveWriters(setup, request, chosen, voters)),
+        ...(await obstaclesOf(setup, voters, request.gone)),
+      ],
     };
   });
 }
@@ -100,6 +110,8 @@ export async function recover(setup: Setup, request: RecoveryRequest): Promise<R
     if (!(await acceptsConnections(peerUrlOf(setup.machine)))) {
       // The old cluster may have returned meanwhile. The new one may be starting, and has no other member.
       refuseQuorum((await observeAll(setup, request)).filter(({ members }) => othersOf(setup, members).length > 0));
+      const grown = (await growthOf(setup, request, resumed.clusterTag)).find(({ kind }) => kind === 'replaced');
+      if (grown !== undefined) throw new Refusal(growthText(grown, resumed.voters));
       await requireGone(
         setup,
         resumed.voters,
@@ -190,8 +202,10 @@ async function recoverAnew(
     const { revision, voters } = await request.survivors.restore(chosen, identity);
     if (request.from === undefined && revision < (chosen.revision ?? 0))
       throw new Refusal(`${source} restores only revision ${revision}: choose a state with --from`);
-    record = { ...record, revision, voters: [...voters, ...laterVoters, ...listed] };
+    record = { ...record, revision, clusterTag: chosen.clusterTag, voters: [...voters, ...laterVoters, ...listed] };
     warnOfUnlisted(setup, record.voters, request);
+    const writers = await liveWriters(setup, request, chosen, record.voters);
+    if (writers.length > 0) throw new Refusal(writers.join('; '));
     await requireGone(setup, record.voters, request.gone);
   };
   const replaceData = async (): Promise<void> => {
@@ -260,6 +274,26 @@ async function choose(
   return { chosen, laterVoters };
 }
 
+function growthOf(setup: Setup, { survivors }: RecoveryRequest, clusterTag?: string): Promise<readonly Growth[]> {
+  const intervalMs = setup.planned.config.backup?.intervalMs ?? 0;
+  return survivors.growth(clusterTag, Math.min(WATCH_INTERVALS * intervalMs, WATCH_MS_MAX));
+}
+
+/** One obstacle for each writer of the backup. A rehearsal that still runs must not block the real recovery. */
+async function liveWriters(
+  setup: Setup,
+  request: RecoveryRequest,
+  { clusterTag }: Candidate,
+  voters: readonly ListedMember[],
+): Promise<string[]> {
+  const obstacles: string[] = [];
+  for (const growth of await growthOf(setup, request, clusterTag)) {
+    if (growth.kind === 'sibling') setup.context.report.warn(growthText(growth, voters));
+    else obstacles.push(growthText(growth, voters));
+  }
+  return obstacles;
+}
+
 /** Such an endpoint may be that of a member that has left, or of a load balancer, so it is no obstacle. */
 function warnOfUnlisted(setup: Setup, voters: readonly ListedMember[], { endpoints }: RecoveryRequest): void {
   const { context, machine, installed } = setup;
@@ -322,7 +356,8 @@ function refuseQuorum(views: readonly ClusterView[]): void {
   const serving = views.find(({ hasQuorum }) => hasQuorum);
   if (serving === undefined) return;
   throw new Refusal(
-    `cluster ${serving.clusterId} serves with a quorum: use \`quorate join\`, with --replace for a lost member`,
+    `cluster ${serving.clusterId} serves with a quorum: use \`quorate join\`, with --replace for a lost member. ` +
+      'To return to an earlier state, stop all its members first',
   );
 }
 

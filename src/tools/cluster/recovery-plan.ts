@@ -1,18 +1,24 @@
 /** The decisions of `recover`: which state to start from, and whether the old cluster is gone. */
+import type { Growth } from '#adapters/backup/branches.ts';
+import { clusterTagOf } from '#adapters/backup/names.ts';
 import { labelOf, type ListedMember } from './view.ts';
 
 export const BACKUP = 'backup';
 
-/** A surviving data directory, or the backup. */
+/** A surviving data directory, a snapshot file, or the backup. */
 export interface Candidate {
-  /** A directory's path, or BACKUP. */
+  /** A path, or BACKUP. */
   readonly source: string;
-  /** undefined if it cannot be read. */
+  /** The last one that is known to be committed. undefined if the source cannot be read. */
   readonly revision: number | undefined;
+  /** At the end of a directory's log. Another leader may have given the uncommitted revisions to other writes. */
+  readonly lastRevision?: number | undefined;
+  /** The end of its cluster's ID, as in the names of generations. A snapshot file has none. */
+  readonly clusterTag?: string | undefined;
   /** What it holds, or why it cannot be read. */
   readonly detail: string;
   readonly generation?: string | undefined;
-  /** The operator has named a generation, and the backup has a later one. */
+  /** The operator has named a generation or a point in it, and the backup has a later state. */
   readonly isSuperseded?: boolean | undefined;
 }
 
@@ -39,10 +45,10 @@ export function maybeNewer({ candidates, newest }: Survey, chosen: Candidate): s
 }
 
 /** What a recovery from `candidate` would lose. Revisions are comparable only within one history. */
-export function lossOf({ source, revision }: Candidate, { candidates, newest }: Survey): string {
-  const best = candidates.find((each) => each.source === newest)?.revision;
+export function lossOf({ revision }: Candidate, { candidates, newest }: Survey): string {
+  const { revision: best, lastRevision = 0 } = candidates.find((each) => each.source === newest) ?? {};
   if (revision === undefined || best === undefined) return 'unknown';
-  if (source === newest || revision === best) return `any write after ${revision}`;
+  if (revision >= best && revision <= Math.max(best, lastRevision)) return `any write after ${revision}`;
   return revision < best ? `writes ${revision + 1} to ${best}, and any later` : `what only ${newest} holds`;
 }
 
@@ -69,4 +75,13 @@ export function recoveryObstacles(others: readonly OldVoter[], gone: readonly st
           `unreachable voters may only be cut off: make sure that they are off, and add --gone ${[...new Set(unnamed.map(labelOf))].join()}`,
         ]),
   ];
+}
+
+/** A listing names the writer's cluster, but not its leader. `voters` are those of the replaced cluster. */
+export function growthText({ generation, kind }: Growth, voters: readonly ListedMember[]): string {
+  const names = kind === 'replaced' ? ` (${[...new Set(voters.map(labelOf))].join(', ')})` : '';
+  return (
+    `the cluster whose ID ends in ${clusterTagOf(generation.name)}${names} still writes generation ${generation.text} ` +
+    'of the backup, so it has a quorum: reconnect to it, or stop its members'
+  );
 }

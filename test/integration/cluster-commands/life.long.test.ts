@@ -1,5 +1,5 @@
 /** One cluster's life under writes, in the folder mode. Each command that changes it is killed at its steps. */
-import { readdirSync, renameSync, rmSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { TlsWriter } from '../../support/tls-writer.ts';
@@ -96,7 +96,11 @@ test('init, join, replace, leave and recover lose no write', { timeout: 1_200_00
   rmSync(q2.dir, { recursive: true });
   expect(await q2.refused('init', ...q2.identity, '--backup-to', backup)).toContain('holds a backup');
   const restore = ['recover', '--invitation', kept, ...spare.identity, '--apply', '--gone', 'q1,q2', '-w', 'json'];
-  const restored = JSON.parse((await spare.interrupted(...restore)).out);
+  // The old members may have backed up a write that the survivor lacked, and the backup then has two branches.
+  const tag = String(JSON.parse(readFileSync(again, 'utf8')).clusterId).slice(-4);
+  const generations = readdirSync(join(work, 'backup')).filter((name) => name.split('-')[1]?.startsWith(tag));
+  expect(readdirSync(join(work, 'backup', String(generations[0])))).toContainEqual(expect.stringMatching(/^origin-/));
+  const restored = JSON.parse((await spare.interrupted(...restore, `--generation=${generations.at(-1)}`)).out);
   expect(restored.source).toBe('backup');
   expect(restored.revision).toBeGreaterThan(1_000_000_000);
   writer.forgive(restored.revision, lastBeforeLoss);

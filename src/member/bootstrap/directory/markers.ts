@@ -6,6 +6,7 @@
  * meaning of malformed content.
  */
 import type { Superseded } from '#adapters/backup/lineage.ts';
+import { originText, parseOrigin, type Origin } from '#adapters/backup/origin.ts';
 import type { RejoiningOptions } from '#core/raft/types.ts';
 import { decodeAgreement, encodeAgreement, type AgreementRecord } from '#server/integrity/baselines.ts';
 import { PEERS_CODEC, type KnownCluster } from '../repair/known-peers.ts';
@@ -39,6 +40,8 @@ export interface MarkerValues {
   readonly automaticRestore: { readonly importCopy: string | undefined };
   /** The generations of the backup that this data replaces. */
   readonly superseded: Superseded | typeof ALL;
+  /** What this data was restored from. */
+  readonly origin: Origin;
 }
 
 export type MarkerName = keyof MarkerValues;
@@ -66,6 +69,7 @@ export const MARKERS: MarkerTable = {
     encode: (generations) => jsonLine({ generations }),
     decode: decodeSuperseded,
   },
+  origin: { file: 'origin', encode: (origin) => `${originText(origin)}\n`, decode: (text) => parseOrigin(text.trim()) },
 };
 
 const ROLLED_BACK = /^rolled back in term (\d+)(?:, from entry (\d+) of term (\d+))?$/;

@@ -87,8 +87,10 @@ const DEFINITIONS: readonly Definition[] = [
     {
       apply: { type: 'boolean', describe: 'recover; without it, only compare and rehearse' },
       gone: string('the voters that are lost or switched off, separated by commas'),
-      from: string('a data directory, or "backup"', 'the newest'),
+      from: string('a data directory, a snapshot file, or "backup"', 'the newest'),
       generation: string('a generation of the backup; it implies --from backup'),
+      'at-revision': { type: 'number', describe: "the backup's state at this revision" },
+      'at-time': string("the backup's state at a time, as 2026-12-17T17:45:00Z"),
       invitation: string('an invitation of the lost cluster, for its keys and settings; - is standard input'),
       ...MACHINE,
       ...ENDPOINTS,

@@ -1,5 +1,6 @@
 /** Runs `recover`, and words its results. */
 import { resolve, sep } from 'node:path';
+import type { Target } from '#adapters/backup/target.ts';
 import { readInstalled } from '../../cluster/config-file.ts';
 import { chooseSettings, requireApplied, warnOfOwnKeys } from '../../cluster/inputs.ts';
 import { clientUrlOf } from '../../cluster/machine.ts';
@@ -10,6 +11,7 @@ import { adoptEnvironment, backupUrlOf, installedSettings } from '../../cluster/
 import type { Setup } from '../../cluster/setup.ts';
 import { stagingPathOf } from '../../cluster/staging.ts';
 import type { Context } from '../../cluster/steps.ts';
+import { targetOf, warnOfFuture } from '../data/backup-commands.ts';
 import { BadArguments, text, type Args } from '../data/command-parts.ts';
 import { columns } from './columns.ts';
 import { givenSettings, listOf, localEndpoints, locked, optional, readInvitation, type Outcome } from './context.ts';
@@ -18,7 +20,7 @@ import { StoredSurvivors } from './survivors.ts';
 
 interface Sources extends Pick<RecoveryRequest, 'from' | 'choice'> {
   readonly dirs: readonly string[];
-  readonly generation: string | undefined;
+  readonly target: Target;
 }
 
 export async function runRecover(context: Context, args: Args): Promise<Outcome> {
@@ -32,10 +34,11 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     const setup = setupOf(context, args, { extraNames: invitation?.machine.extraNames }, settings);
     warnOfOwnKeys(setup, given);
     adoptEnvironment(setup.settings.environment);
-    const { dirs, from, generation, choice } = sourcesOf(setup, args);
+    const { dirs, from, target, choice } = sourcesOf(setup, args);
+    warnOfFuture(target, (line) => report.warn(line));
     let states: object[] = [];
     const request: RecoveryRequest = {
-      survivors: new StoredSurvivors(dirs, setup.settings, generation, report),
+      survivors: new StoredSurvivors(dirs, setup.settings, target, report),
       from,
       choice,
       gone: listOf(args, 'gone'),
@@ -53,8 +56,10 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
 
 function sourcesOf(setup: Setup, args: Args): Sources {
   const generation = optional(args, 'generation');
-  const named = optional(args, 'from') ?? (generation === undefined ? undefined : BACKUP);
-  if (generation !== undefined && named !== BACKUP) throw new BadArguments('--generation needs --from backup');
+  const target = { ...targetOf(args, 'at'), generation };
+  const selector = ['generation', 'at-revision', 'at-time'].find((name) => name in args);
+  const named = optional(args, 'from') ?? (selector === undefined ? undefined : BACKUP);
+  if (selector !== undefined && named !== BACKUP) throw new BadArguments(`--${selector} needs --from backup`);
   const from = named === undefined || named === BACKUP ? named : resolve(named);
   const paths = [(args['path'] ?? []) as string[]].flat().map((path) => resolve(path));
   const own = ownDirectories(setup);
@@ -65,8 +70,9 @@ function sourcesOf(setup: Setup, args: Args): Sources {
   const staged = dirs.find((dir) => `${realPathOf(dir)}${sep}`.startsWith(staging));
   if (staged !== undefined) throw new Error(`the new data is built in place of ${staged}: move it elsewhere first`);
   const { name, address, port } = setup.machine;
-  const choice = JSON.stringify([from, generation, paths, backupUrlOf(setup.settings), name, address, port]);
-  return { dirs, from: from && current(from), generation, choice };
+  const point = (target.revision ?? target.timeMs) === undefined ? generation : target;
+  const choice = JSON.stringify([from, point, paths, backupUrlOf(setup.settings), name, address, port]);
+  return { dirs, from: from && current(from), target, choice };
 }
 
 function surveyLines(survey: Survey): string[] {

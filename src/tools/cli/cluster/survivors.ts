@@ -1,54 +1,89 @@
 /** Compares and restores what has survived, with the code of `inspect`, `snapshot save` and `restore`. */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { Member } from '#core/membership/member.ts';
+import { branchesOf, growthBetween, openBranches, replacedRevision } from '#adapters/backup/branches.ts';
+import type { Branch, Growth } from '#adapters/backup/branches.ts';
+import type { Chain, Generation } from '#adapters/backup/catalog.ts';
 import { parseBackupKey } from '#adapters/backup/key.ts';
-import { shadowingText, stateText, type Shadowing } from '#adapters/backup/shadowing.ts';
-import { findTarget, highestRevision } from '#adapters/backup/target.ts';
+import { clusterTagOf, generationTag } from '#adapters/backup/names.ts';
+import { shadowingText, stateText } from '#adapters/backup/shadowing.ts';
+import { findTarget, highestRevision, type Target } from '#adapters/backup/target.ts';
+import type { DirectorySummary } from '#core/ports/directory-access.ts';
 import { directoryAccess as access, readMembers } from '#member/offline/offline-member.ts';
 import { listWithin } from '#member/restore/list-within.ts';
 import { readRaftState, restoreBackup, REVISIONS_AHEAD } from '#member/restore/restore-backup.ts';
 import { restore, type RestoreOptions } from '#member/restore/restore.ts';
+import { isFile } from '../../cluster/files.ts';
 import type { NewIdentity, Restored, Survivors } from '../../cluster/recover.ts';
 import { BACKUP, type Candidate, type Survey } from '../../cluster/recovery-plan.ts';
 import { backupUrlOf, type ClusterSettings } from '../../cluster/settings.ts';
 import type { Reporter } from '../../cluster/steps.ts';
 import type { ListedMember } from '../../cluster/view.ts';
 import { withStore } from '../data/backup-commands.ts';
-import { compareBackup } from '../data/inspect-backup.ts';
+import { compareBackup, type InspectedBackup } from '../data/inspect-backup.ts';
 import { inspect, type InspectedDirectory } from '../data/inspect.ts';
+import { snapshotStatus } from '../data/snapshot-status.ts';
 import { withTemporaryDirectory } from '../temporary-files.ts';
 
 const LIST_TIMEOUT_MS = 60_000;
 const REHEARSAL = { name: 'rehearsal', peerUrl: 'https://localhost:2380', token: 'rehearsal' };
 
-export class StoredSurvivors implements Survivors {
-  readonly #dirs: readonly string[];
-  readonly #settings: ClusterSettings;
-  readonly #generation: string | undefined;
-  readonly #report: Reporter;
-  /** The highest revision that any directory or generation has. */
-  #revisionMax = 0;
-  #shadowing: Shadowing | undefined;
-  #latestGeneration = '';
+interface Listing {
+  readonly generations: readonly Generation[];
+  readonly atMs: number;
+}
 
-  constructor(dirs: readonly string[], settings: ClusterSettings, generation: string | undefined, report: Reporter) {
-    this.#dirs = dirs;
+export class StoredSurvivors implements Survivors {
+  readonly #paths: readonly string[];
+  readonly #settings: ClusterSettings;
+  readonly #target: Target;
+  readonly #report: Reporter;
+  /** The highest revision that any source has. */
+  #revisionMax = 0;
+  /** Why the backup is restored only with a named generation. */
+  #ambiguity: string | undefined;
+  #latestGeneration = '';
+  #listing: Listing | 'unreachable' | undefined;
+
+  /** `paths` are data directories and snapshot files. `target` selects a state of the backup. */
+  constructor(paths: readonly string[], settings: ClusterSettings, target: Target, report: Reporter) {
+    this.#paths = paths;
     this.#settings = settings;
-    this.#generation = generation;
+    this.#target = target;
     this.#report = report;
   }
 
   async survey(): Promise<Survey> {
-    const paths = this.#dirs.map((dataDir) => ({ dataDir, walDir: '' }));
-    const { directories, newest } = await inspect(paths, access);
-    const survey = await this.#withBackup(directories, newest[0]);
-    if (survey.candidates.length === 0)
-      throw new Error('nothing has survived here: give a data directory, --invitation or --backup-to');
-    this.#revisionMax = Math.max(this.#revisionMax, ...survey.candidates.map(({ revision = 0 }) => revision));
-    return survey;
+    const dirs = this.#paths.filter((path) => !isFile(path)).map((dataDir) => ({ dataDir, walDir: '' }));
+    const { directories, newest } = await inspect(dirs, access);
+    const ordered = await this.#withBackup(directories, newest[0]);
+    const files = await Promise.all(this.#paths.filter(isFile).map(snapshotCandidate));
+    const candidates = [...ordered.candidates, ...files];
+    const [first, ...others] = candidates;
+    if (first === undefined)
+      throw new Error('nothing has survived here: give a data directory, a snapshot, --invitation or --backup-to');
+    const revisions = candidates.map(({ revision = 0, lastRevision = revision }) => lastRevision);
+    this.#revisionMax = Math.max(this.#revisionMax, ...revisions);
+    if (files.length === 0) return ordered;
+    // A snapshot does not name its cluster, so it cannot be compared.
+    return { candidates, newest: others.length === 0 && first.revision !== undefined ? first.source : undefined };
+  }
+
+  async growth(clusterTag: string | undefined, watchMs: number): Promise<readonly Growth[]> {
+    const url = backupUrlOf(this.#settings);
+    if (url === undefined || this.#listing === 'unreachable') return [];
+    try {
+      const before = this.#listing ?? { generations: await listWithin(url, LIST_TIMEOUT_MS), atMs: performance.now() };
+      await sleep(Math.max(0, before.atMs + watchMs - performance.now()));
+      return growthBetween(before.generations, await listWithin(url, LIST_TIMEOUT_MS), clusterTag);
+    } catch (error) {
+      this.#report.warn(`cannot check whether the old cluster still writes its backup: ${messageOf(error)}`);
+      return [];
+    }
   }
 
   rehearse(candidate: Candidate): Promise<Restored> {
@@ -62,9 +97,10 @@ export class StoredSurvivors implements Survivors {
       return withTemporaryDirectory('recover', (dir) => this.votersOf(source, join(dir, 'copy')));
     try {
       if (source === BACKUP) {
-        const latest = { source, revision: undefined, detail: '', generation: this.#latestGeneration };
-        return (await this.restore(latest, { ...REHEARSAL, dataDir: workDir })).voters;
+        const member = newMemberOf({ ...REHEARSAL, dataDir: workDir });
+        return (await this.#fromBackup({ generation: this.#latestGeneration }, member)).voters;
       }
+      if (isFile(source)) return (await readRaftState(source)).voters.map(listedOf);
       const members = await readMembers({ dataDir: source, walDir: '', workDir, committedOnly: false });
       return members.filter(({ isLearner }) => !isLearner).map(listedOf);
     } finally {
@@ -72,51 +108,72 @@ export class StoredSurvivors implements Survivors {
     }
   }
 
-  restore(candidate: Candidate, { dataDir, name, peerUrl, token }: NewIdentity): Promise<Restored> {
-    const member = {
-      dataDir,
-      walDir: '',
-      name,
-      initialCluster: [{ name, peerURLs: [peerUrl] }],
-      initialClusterToken: token,
-      advertisePeerURLs: [peerUrl],
-    };
-    return candidate.source === BACKUP ? this.#fromBackup(candidate, member) : this.#fromDirectory(candidate, member);
+  async restore(candidate: Candidate, identity: NewIdentity): Promise<Restored> {
+    const { source, generation } = candidate;
+    const member = newMemberOf(identity);
+    if (source !== BACKUP)
+      return isFile(source) ? this.#fromSnapshot(source, candidate, member) : this.#fromDirectory(candidate, member);
+    if (this.#ambiguity !== undefined && this.#target.generation === undefined)
+      throw new Error(`${this.#ambiguity}: choose one with --generation`);
+    return this.#fromBackup({ ...this.#target, generation }, member);
   }
 
   async #withBackup(directories: readonly InspectedDirectory[], newest: string | undefined): Promise<Survey> {
-    const candidates = directories.map(candidateOf);
     const url = backupUrlOf(this.#settings);
-    if (url === undefined) return { candidates, newest };
     const found = directories.find(({ dir }) => dir === newest)?.found;
     const survivor = typeof found === 'object' ? { dataDir: newest ?? '', walDir: '', ...found } : undefined;
-    const read = await Promise.all([compareBackup(url, survivor), listWithin(url, LIST_TIMEOUT_MS)]).catch(messageOf);
-    if (typeof read === 'string')
+    const backup = url === undefined ? undefined : await compareBackup(url, survivor).catch(messageOf);
+    const contained = typeof backup === 'object' && backup.newer === 'directory' ? backup.chain : undefined;
+    this.#listing =
+      typeof backup === 'object' ? { generations: backup.generations, atMs: performance.now() } : 'unreachable';
+    const candidates: Candidate[] = [];
+    for (const each of directories)
+      candidates.push(await candidateOf(each, each.dir === newest ? contained : undefined));
+    if (backup === undefined) return { candidates, newest };
+    if (typeof backup === 'string')
       return {
-        candidates: [...candidates, { source: BACKUP, revision: undefined, detail: read }],
+        candidates: [...candidates, { source: BACKUP, revision: undefined, detail: backup }],
         newest: undefined,
       };
-    const [backup, generations] = read;
-    const { shadowing } = backup;
-    this.#shadowing = shadowing;
-    this.#revisionMax = highestRevision(generations);
-    if (shadowing !== undefined) this.#report.warn(shadowingText(shadowing));
-    const chain =
-      this.#generation === undefined ? backup.chain : findTarget(generations, { generation: this.#generation });
-    const generation = chain.generation.text;
-    const compared = backup.chain.generation.text;
-    const isSuperseded = generation !== compared;
-    this.#latestGeneration = compared;
-    if (isSuperseded) this.#report.warn(`generation ${compared} may be newer: ${stateText(backup.chain.end)}`);
-    const detail = `${new Date(chain.end.timeMs).toISOString()}, generation ${generation}`;
-    const newer = isSuperseded ? 'unknown' : directories.length === 0 ? 'backup' : backup.newer;
+    const branches = openBranches(backup.generations);
+    const stored = this.#backupCandidate(backup, branches);
+    const continued = candidates.filter(({ clusterTag = '', revision = 0 }) =>
+      branches.some((branch) => revision > (replacedRevision(branch, clusterTag) ?? Infinity)),
+    );
+    for (const { source } of continued)
+      this.#report.warn(`${source} has writes that were unknown when a later generation was restored from its cluster`);
+    const isOrdered = stored.isSuperseded !== true && branches.length === 1 && continued.length === 0;
+    const newer = !isOrdered ? 'unknown' : directories.length === 0 ? 'backup' : backup.newer;
     return {
-      candidates: [...candidates, { source: BACKUP, revision: chain.end.revision, detail, generation, isSuperseded }],
-      newest: newer === 'directory' ? newest : newer === 'backup' && shadowing === undefined ? BACKUP : undefined,
+      candidates: [...candidates, stored],
+      newest: newer === 'directory' ? newest : newer === 'backup' && this.#ambiguity === undefined ? BACKUP : undefined,
     };
   }
 
-  async #fromDirectory({ source, revision = 0 }: Candidate, member: NewMember): Promise<Restored> {
+  #backupCandidate({ generations, shadowing, chain: latest }: InspectedBackup, branches: readonly Branch[]): Candidate {
+    const isNamed = Object.values(this.#target).some((value) => value !== undefined);
+    const { generation, end } = isNamed ? findTarget(generations, this.#target) : latest;
+    if (generation.name.key !== 'plain' && this.#settings.backupKey === undefined) {
+      throw new Error(
+        'the backup is encrypted, and the new cluster would continue it without a key: give --invitation or ' +
+          '--backup-key-file. A recovery from a directory also works with a new key',
+      );
+    }
+    this.#revisionMax = highestRevision(generations);
+    this.#latestGeneration = latest.generation.text;
+    this.#ambiguity = branches.length > 1 ? forkText(branches) : shadowing && shadowingText(shadowing);
+    if (this.#ambiguity !== undefined) this.#report.warn(this.#ambiguity);
+    const revision = this.#target.revision ?? end.revision;
+    const isSuperseded =
+      generation.text !== latest.generation.text || revision < latest.end.revision || this.#target.timeMs !== undefined;
+    if (isSuperseded) this.#report.warn(`generation ${latest.generation.text} may be newer: ${stateText(latest.end)}`);
+    const detail = `${new Date(end.timeMs).toISOString()}, generation ${generation.text}`;
+    const clusterTag = clusterTagOf(generation.name);
+    return { source: BACKUP, revision, detail, generation: generation.text, clusterTag, isSuperseded };
+  }
+
+  async #fromDirectory(candidate: Candidate, member: NewMember): Promise<Restored> {
+    const { source, clusterTag = '', lastRevision: revision = 0 } = candidate;
     const work = join(member.dataDir, 'recover.tmp');
     mkdirSync(work, { recursive: true, mode: 0o700 });
     const file = join(work, 'snapshot.db');
@@ -126,17 +183,26 @@ export class StoredSurvivors implements Survivors {
     // The surveyed revision would then be a false promise.
     if (losses.length > 0)
       throw new Error(`${source} is damaged (${losses.join('; ')}): choose another state, or see docs/operations.md`);
-    const { voters } = await readRaftState(file);
-    const bumpRevision = this.#revisionMax - revision + REVISIONS_AHEAD;
-    await restore({ ...member, file, skipHashCheck: false, bumpRevision, allowOtherFiles: true });
+    const branches = branchesOf(typeof this.#listing === 'object' ? this.#listing.generations : []);
+    const backedUp = branches.findLast((branch) => branch.clusterTag === clusterTag)?.lastWrite.revision ?? 0;
+    const origin = { clusterTag, revision, lastRevision: Math.max(revision, backedUp) };
+    const restored = await this.#fromSnapshot(file, candidate, { ...member, markers: { origin } });
     rmSync(work, { recursive: true });
+    return restored;
+  }
+
+  async #fromSnapshot(
+    file: string,
+    { revision = 0, lastRevision = revision }: Candidate,
+    member: NewMember,
+  ): Promise<Restored> {
+    const { voters } = await readRaftState(file);
+    const bumpRevision = this.#revisionMax - lastRevision + REVISIONS_AHEAD;
+    await restore({ ...member, file, skipHashCheck: false, bumpRevision, allowOtherFiles: true });
     return { revision, voters: voters.map(listedOf) };
   }
 
-  #fromBackup(candidate: Candidate, member: NewMember): Promise<Restored> {
-    const shadowing = this.#generation === undefined ? this.#shadowing : undefined;
-    if (shadowing !== undefined && shadowing.newest.generation.text === candidate.generation)
-      throw new Error(`${shadowingText(shadowing)}: choose one with --generation`);
+  #fromBackup(target: Target, member: NewMember): Promise<Restored> {
     const { backupKey } = this.#settings;
     const key =
       backupKey === undefined ? undefined : parseBackupKey('the backup key', Buffer.from(backupKey, 'base64'));
@@ -148,7 +214,7 @@ export class StoredSurvivors implements Survivors {
         key,
         access,
         exact: false,
-        target: { generation: candidate.generation ?? '' },
+        target,
         revisionSeen: this.#revisionMax,
         checkVoters: (found) => void (voters = found.map(listedOf)),
       });
@@ -160,10 +226,47 @@ export class StoredSurvivors implements Survivors {
 
 type NewMember = Omit<RestoreOptions, 'file' | 'skipHashCheck' | 'bumpRevision'>;
 
-function candidateOf({ dir, found }: InspectedDirectory): Candidate {
+function newMemberOf({ dataDir, name, peerUrl, token }: NewIdentity): NewMember {
+  const initialCluster = [{ name, peerURLs: [peerUrl] }];
+  return { dataDir, walDir: '', name, initialCluster, initialClusterToken: token, advertisePeerURLs: [peerUrl] };
+}
+
+/** `contained` is a state of the backup that is not newer than the directory. A backup holds only committed entries. */
+async function candidateOf({ dir, found }: InspectedDirectory, contained: Chain | undefined): Promise<Candidate> {
   if (typeof found === 'string') return { source: dir, revision: undefined, detail: found };
-  const detail = `cluster ${found.clusterId}, term ${found.term}, index ${found.index}`;
-  return { source: dir, revision: found.revision, detail };
+  const { clusterId, term, index, revision: lastRevision } = found;
+  const clusterTag = generationTag(BigInt(`0x${clusterId}`), '');
+  const isInLog =
+    contained !== undefined &&
+    clusterTagOf(contained.generation.name) === clusterTag &&
+    contained.end.revision <= lastRevision;
+  const revision = Math.max(await committedRevision(dir, found), isInLog ? contained.end.revision : 0);
+  const tail = revision < lastRevision ? `, and unconfirmed writes up to ${lastRevision}` : '';
+  const detail = `cluster ${clusterId}, term ${term}, index ${index}${tail}`;
+  return { source: dir, revision, lastRevision, clusterTag, detail };
+}
+
+async function committedRevision(dataDir: string, found: DirectorySummary): Promise<number> {
+  if (found.commitIndex >= found.index) return found.revision;
+  const { revision } = await withTemporaryDirectory('recover', (dir) =>
+    access.summarize({ dataDir, walDir: '', workDir: join(dir, 'copy'), committedOnly: true }),
+  );
+  return revision;
+}
+
+function snapshotCandidate(source: string): Promise<Candidate> {
+  return snapshotStatus(source).then(
+    ({ revision }) => ({ source, revision: Math.max(1, revision), detail: 'a snapshot file' }),
+    (error: unknown) => ({ source, revision: undefined, detail: messageOf(error) }),
+  );
+}
+
+function forkText(branches: readonly Branch[]): string {
+  const texts = branches.map(({ newest, origins: [origin] }) => {
+    const from = origin && `, restored from revision ${origin.revision} of cluster …${origin.clusterTag}`;
+    return `generation ${newest.generation.text} (${stateText(newest.end)}${from ?? ''})`;
+  });
+  return `several histories in the backup continued side by side: ${texts.join(' and ')}`;
 }
 
 function listedOf({ id, name, peerURLs, clientURLs, isLearner }: Member): ListedMember {

@@ -132,16 +132,18 @@ function restoring(
             const options = { ...member, ...keys, store, target, exact, onShadowing: askForGeneration };
             const restored = await restoreBackup({ ...options, access: await access() });
             for (const warning of restored.warnings) output.error(`Warning: ${warning}`);
-            if (target.timeMs !== undefined && target.timeMs > Date.now()) {
-              const time = new Date(target.timeMs).toISOString();
-              output.error(`Warning: --at-time ${time} is in the future: check the date and the time zone`);
-            }
+            warnOfFuture(target, (line) => output.error(`Warning: ${line}`));
             return restoredText(restored, member.dataDir);
           });
         }),
       );
     },
   };
+}
+
+export function warnOfFuture({ timeMs = 0 }: Target, warn: (line: string) => void): void {
+  if (timeMs > Date.now())
+    warn(`--at-time ${new Date(timeMs).toISOString()} is in the future: check the date and the time zone`);
 }
 
 function askForGeneration(shadowing: Shadowing): never {

@@ -19,6 +19,7 @@ export interface InspectedBackup extends Comparison {
   /** Without credentials. */
   readonly url: string;
   readonly shadowing: Shadowing | undefined;
+  readonly generations: readonly Generation[];
 }
 
 type Survivor = DirectoryPaths & DirectorySummary;
@@ -30,7 +31,7 @@ export async function compareBackup(location: string, survivor: Survivor | undef
   const chain = latestChain(generations.flatMap((generation) => newestChain(generation) ?? []));
   if (chain === undefined) throw new Error(`no backup found at ${url}: check the URL, and that its volume is mounted`);
   const comparison = survivor && (await compareDirectory(generations, survivor));
-  return { url, newer: 'unknown', chain, ...comparison, shadowing: findShadowing(generations) };
+  return { url, newer: 'unknown', chain, ...comparison, shadowing: findShadowing(generations), generations };
 }
 
 async function compareDirectory(

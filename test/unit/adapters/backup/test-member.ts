@@ -3,6 +3,7 @@ import { crc32 } from 'node:zlib';
 import { StoreArchive } from '#adapters/backup/archive.ts';
 import { newestChain } from '#adapters/backup/catalog.ts';
 import type { AppliedPoint, BackedUpMember } from '#adapters/backup/member-log.ts';
+import type { Origin } from '#adapters/backup/origin.ts';
 import { listBackup } from '#adapters/backup/read-chain.ts';
 import type { ObjectCodec } from '#adapters/backup/sealed.ts';
 import { BackupWriter, type BackupSettings } from '#adapters/backup/writer.ts';
@@ -55,6 +56,7 @@ export class History {
 
 export interface TestMemberOptions {
   readonly settings?: Partial<BackupSettings>;
+  readonly origin?: Origin;
   readonly logger?: Logger;
   readonly clock?: Clock;
   readonly codec?: ObjectCodec;
@@ -77,6 +79,7 @@ export class TestMember implements BackedUpMember {
     this.writer = new BackupWriter({
       settings: { ...SETTINGS, ...options.settings },
       keyId: 'plain',
+      origin: options.origin,
       archive: new StoreArchive({
         openStore: () => Promise.resolve(store),
         key: undefined,

@@ -4,7 +4,8 @@ import { renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir, userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { fileURLToPath } from 'node:url';
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { generationText, objectText } from '#adapters/backup/names.ts';
 import { nameWithin } from '#adapters/backup/read-chain.ts';
 import { seal } from '#adapters/backup/sealed.ts';
@@ -37,7 +38,18 @@ const work = mkdtempSync(join(tmpdir(), 'quorate-recover-'));
 const newPath = (): string => join(mkdtempSync(join(work, 'each-')), 'data');
 const offline = (dataDir: string) => ({ dataDir, walDir: '', workDir: newPath(), committedOnly: false });
 const listed = (name: string): ListedMember => ({ id: name, name, peerUrls: [], clientUrls: [], isLearner: false });
+afterEach(() => void vi.restoreAllMocks());
 afterAll(() => rmSync(work, { recursive: true }));
+
+/** A folder with a CA, and the command that recovers there. */
+async function folder() {
+  const dir = dirname(newPath());
+  const { caCertificates, caKey } = await newCa();
+  mkdirSync(join(dir, 'pki'));
+  writeFileSync(join(dir, 'pki/ca.crt'), caCertificates);
+  writeFileSync(join(dir, 'ca.key'), caKey);
+  return { dir, command: ['recover', '--dir', dir, '--name', 'q1', '--address', '127.0.0.1', '--apply'] };
+}
 
 describe('the surviving states', () => {
   /** At revision 1, as is every snapshot of the backups, whatever its name says. */
@@ -50,21 +62,35 @@ describe('the surviving states', () => {
 
   const generationOf = (number: number) => ({ number, tag: String(number).repeat(8), key: 'plain' });
 
+  /** Adds a snapshot to the generation with this number. */
+  async function extend(url: string, number: number, revision: number, timeMs: number, index = 9): Promise<void> {
+    const end = { index, term: 2, revision, timeMs, mark: undefined };
+    const name = objectText({ kind: 'snapshot', generation: generationOf(number), end });
+    const path = join(fileURLToPath(url), name);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, await buffer(seal(nameWithin(name), undefined, [readFileSync(snapshot)])));
+  }
+
   /** One generation per revision, the newest last. */
   async function backupOf(...revisions: number[]): Promise<string> {
-    const dir = newPath();
-    for (const [at, revision] of revisions.entries()) {
-      const end = { index: 9, term: 2, revision, timeMs: 1000 * (at + 1), mark: undefined };
-      const name = objectText({ kind: 'snapshot', generation: generationOf(at + 1), end });
-      mkdirSync(dirname(join(dir, name)), { recursive: true });
-      writeFileSync(join(dir, name), await buffer(seal(nameWithin(name), undefined, [readFileSync(snapshot)])));
-    }
-    return `file://${dir}`;
+    const url = `file://${newPath()}`;
+    for (const [at, revision] of revisions.entries()) await extend(url, at + 1, revision, 1000 * (at + 1));
+    return url;
+  }
+
+  /** Resolves to a function that runs `recover` on a new machine. */
+  async function machineFor(url: string) {
+    vi.spyOn(Setup.prototype, 'backupSteps').mockReturnValue([]);
+    const { dir, command } = await folder();
+    writeFileSync(join(dir, 'settings'), `backup-to: "${url}"\nbackup-interval: 100ms`);
+    const run = (...more: string[]) =>
+      runQuorate(...command, '--settings', join(dir, 'settings'), '--gone=q1', ...more);
+    return { dir, run };
   }
 
   async function restored(from: string, dirs: string[], url = '', generation?: string) {
     const settings = { caCertificates: '', caKey: '', options: { 'backup-to': url }, environment: {} };
-    const survivors = new StoredSurvivors(dirs, settings, generation, SILENT);
+    const survivors = new StoredSurvivors(dirs, settings, { generation }, SILENT);
     const chosen = chooseCandidate(await survivors.survey(), from) as Candidate;
     const dataDir = newPath();
     await survivors.restore(chosen, { dataDir, name: 'q1', peerUrl: PEER_URL, token: dataDir });
@@ -87,11 +113,71 @@ describe('the surviving states', () => {
   test('the voters are read from each state that may be newer than the chosen one', async () => {
     const options = { 'backup-to': await backupOf(5, 9) };
     const settings = { caCertificates: '', caKey: '', options, environment: {} };
-    const survivors = new StoredSurvivors([original], settings, generationText(generationOf(1)), SILENT);
+    const survivors = new StoredSurvivors(
+      [original],
+      settings,
+      { generation: generationText(generationOf(1)) },
+      SILENT,
+    );
     const survey = await survivors.survey();
     const sources = maybeNewer(survey, chooseCandidate(survey, BACKUP) as Candidate);
     expect(sources).toEqual([original, BACKUP]);
     for (const source of sources) expect(await survivors.votersOf(source)).toMatchObject([{ peerUrls: [PEER_URL] }]);
+  });
+
+  test('of two branches that both continued, only a named one is taken, and the new data records it', async () => {
+    const url = await backupOf(5, REVISIONS_AHEAD + 5);
+    await extend(url, 1, 25, 3000, 29);
+    await extend(url, 2, REVISIONS_AHEAD + 6, 4000, 10);
+    const { dir, run } = await machineFor(url);
+    expect((await run()).error).toMatch(/Warning: .*g00000001.*g00000002[^]*Error: cannot tell/);
+    expect((await run('--from=backup')).error).toMatch(/Error: .*--generation/);
+    expect((await run('--generation=g00000001')).out).toContain('up to revision 25 ');
+    expect(readFileSync(join(dir, 'data/member/origin'), 'utf8')).toBe('origin-1111-25-25\n');
+  });
+
+  test('a backup that grows meanwhile is not replaced', async () => {
+    const url = await backupOf(5);
+    const { dir, run } = await machineFor(url);
+    const write = { name: 'Write', run: () => extend(url, 1, 6, 2000, 10) };
+    vi.spyOn(Setup.prototype, 'backupSteps').mockReturnValue([write]);
+    expect((await run()).error).toMatch(/Error: .*ends in 1111 .*g00000001.* has a quorum/);
+    expect(existsSync(join(dir, 'data'))).toBe(false);
+  });
+
+  test.for(['--at-revision=5', '--at-time=1970-01-01T00:00:01.5Z'])('%s takes an earlier state', async (option) => {
+    const url = await backupOf(5);
+    await extend(url, 1, 25, 3000, 29);
+    const { dir, run } = await machineFor(url);
+    expect((await run(option, '--from', original)).error).toContain('needs --from backup');
+    expect((await run(option)).out).toContain('up to revision 5 from backup');
+    expect(readFileSync(join(dir, 'data/member/origin'), 'utf8')).toBe('origin-1111-5-25\n');
+  });
+
+  test('a snapshot file is a source, but is not ordered among others', async () => {
+    const { dir, run } = await machineFor(await backupOf(50));
+    expect((await run(snapshot)).error).toContain('choose one with --from');
+    expect((await run('--from', snapshot)).out).toContain(`up to revision 1 from ${snapshot}`);
+    const { revision } = await directoryAccess.summarize(offline(join(dir, 'data')));
+    expect(revision).toBeGreaterThanOrEqual(REVISIONS_AHEAD + 50);
+  });
+
+  test('an encrypted backup is not continued without a key', async () => {
+    const url = await backupOf(1);
+    const plain = join(fileURLToPath(url), generationText(generationOf(1)));
+    renameSync(plain, plain.replace(/plain$/, 'a'.repeat(16)));
+    expect((await (await machineFor(url)).run('--from', original)).error).toMatch(/Error: .*--backup-key-file/);
+  });
+
+  test('only committed entries are promised', async () => {
+    const found = await directoryAccess.summarize(offline(original));
+    const summarize = vi
+      .spyOn(directoryAccess, 'summarize')
+      .mockImplementation(({ committedOnly }) =>
+        Promise.resolve({ ...found, commitIndex: 7, index: 15, revision: committedOnly ? 4 : 12 }),
+      );
+    const { out } = await (await machineFor('')).run(original).finally(() => summarize.mockRestore());
+    expect(out).toContain('up to revision 4 ');
   });
 
   test('a generation that began empty is taken only by name, and the named one is shown', async () => {
@@ -124,6 +210,7 @@ describe('a second run', () => {
     const survivors: Survivors = {
       survey: () => Promise.resolve({ candidates, newest: OTHER }),
       rehearse: ({ revision = 0 }) => Promise.resolve({ revision, voters: [listed('q2')] }),
+      growth: () => Promise.resolve([]),
       votersOf: () => Promise.resolve([listed('q2')]),
       restore: (candidate, { dataDir }) => {
         mkdirSync(join(dataDir, 'member'), { recursive: true });
@@ -290,16 +377,6 @@ describe('a second run', () => {
     expect(readdirSync(dataDir).sort()).toEqual(['member', 'source']);
     await expect(run(['q2'])).rejects.toThrow('data.new, which this command has not created');
   });
-
-  /** A folder with a CA, and the command that recovers there. */
-  async function folder() {
-    const dir = dirname(newPath());
-    const { caCertificates, caKey } = await newCa();
-    mkdirSync(join(dir, 'pki'));
-    writeFileSync(join(dir, 'pki/ca.crt'), caCertificates);
-    writeFileSync(join(dir, 'ca.key'), caKey);
-    return { dir, command: ['recover', '--dir', dir, '--name', 'q1', '--address', '127.0.0.1', '--apply'] };
-  }
 
   test('the directory that an interrupted recovery has set aside is still a survivor', async () => {
     const { dir, command } = await folder();
