@@ -1,6 +1,8 @@
 /** The parts of docs/command-reference.md that the commands' definitions do not hold. */
 
-export const CONNECTING = `These options are \`etcdctl\`'s, and may stand before or after the command. Each overrides a variable, such as \`ETCDCTL_DIAL_TIMEOUT\` for \`--dial-timeout\`. On a machine that \`init\` or \`join\` set up, run this as root:
+export const CONNECTING = `These options are \`etcdctl\`'s, and may stand before or after the command. Each overrides a variable, such as \`ETCDCTL_DIAL_TIMEOUT\` for \`--dial-timeout\`.
+
+Without endpoints, a command uses the cluster and the client certificate of the member in \`/etc/quorate\` or \`~/.quorate\`, if it can read them. It keeps to \`127.0.0.1:2379\` if another server listens there, or if you give a TLS option and that port is open. For \`etcdctl\`, or to choose the endpoints, run this as root:
 
 <!-- needs: a machine that init or join set up -->
 

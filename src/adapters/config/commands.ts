@@ -16,6 +16,10 @@ export const COMMANDS = {
   leave: { usage: '[--name <name>]', description: 'remove a member from its cluster, and keep its data' },
   members: { usage: '', description: 'list the members with role, release, lag and certificate expiry' },
   'can-stop': { usage: '[--wait]', description: 'exit code 0 if the cluster keeps serving without this member' },
+  configure: {
+    usage: '[--set <key>=<value>] [--backup-to <url>]',
+    description: "change this member's settings or backup, and restart it",
+  },
   certs: { usage: 'list | renew | issue | new-ca | rotate-ca', description: 'list, renew and issue certificates' },
   recover: {
     usage: '[<data-dir>...] [--apply]',

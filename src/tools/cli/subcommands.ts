@@ -90,6 +90,7 @@ export const CLUSTER_COMMANDS: readonly string[] = [
   'leave',
   'members',
   'can-stop',
+  'configure',
   'certs',
   'recover',
 ];

@@ -6,6 +6,7 @@ import { messageOf } from '#core/base/thrown.ts';
 import { lockIdle } from '#member/offline/idle-directory.ts';
 import { hasData } from './files.ts';
 import { layoutOf, shellWord, type Host } from './host.ts';
+import { hasAddress, isRunning } from './local-machine.ts';
 import type { Reporter } from './steps.ts';
 
 /** A member that was removed from its cluster exits by itself. */
@@ -35,6 +36,8 @@ export function folderHost(dir: string, program: readonly string[], report: Repo
     stop,
     pause: stop,
     resume: start,
+    hasAddress,
+    isRunning,
     isFailing: () => false,
     isClockSynchronized: () => undefined,
   };

@@ -46,7 +46,11 @@ export interface Host {
   /** Stops the running member until `resume`. Whether it starts at boot stays as it is. */
   pause(dataDir: string): Promise<void>;
   resume(): void;
-  /** Whether the member has exited repeatedly since `start`. */
+  /** Whether an IP address or a host name leads to one of this machine's interfaces. */
+  hasAddress(address: string): Promise<boolean>;
+  /** Whether a process holds the data directory. */
+  isRunning(dataDir: string): boolean;
+  /** Whether the member has exited repeatedly since `start` or `resume`. */
   isFailing(): boolean;
   /** undefined if that is unknown. */
   isClockSynchronized(): boolean | undefined;
@@ -67,6 +71,8 @@ export function layoutOf(configDir: string, dataDir: string): Layout {
     dataDir,
   };
 }
+
+export const SYSTEM_LAYOUT: Layout = layoutOf('/etc/quorate', '/var/lib/quorate/data');
 
 export const ROLES = ['server', 'peer', 'client'] as const;
 export type Role = (typeof ROLES)[number];

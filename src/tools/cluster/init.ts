@@ -5,15 +5,17 @@
  */
 import { randomUUID } from 'node:crypto';
 import { redactUrl } from '#core/base/redact-url.ts';
+import { messageOf } from '#core/base/thrown.ts';
 import { listWithin } from '#member/restore/list-within.ts';
 import { hasData } from './files.ts';
+import { requireOriginal } from './identity.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
-import { checkDiskSpace, checkPorts } from './preflight.ts';
+import { checkDiskSpace, checkNotDialed, checkPorts } from './preflight.ts';
 import { readRecord, writeRecord } from './record.ts';
 import { backupUrlOf } from './settings.ts';
 import type { Setup } from './setup.ts';
 import { checkStaging } from './staging.ts';
-import { runSteps, type Step } from './steps.ts';
+import { briefly, observeQuorum, retry, runSteps, type Step } from './steps.ts';
 
 const LIST_TIMEOUT_MS = 60_000;
 
@@ -35,13 +37,16 @@ export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
   };
   if (checkMachine(setup)) {
     const intent = `The cluster exists already. ${host.layout.configFile} stays as it is.`;
-    return runSteps(context, intent, [start]);
+    await requireOriginal(host, setup.installed);
+    const confirm = { name: 'Check that the member serves', run: () => requireServing(setup) };
+    return runSteps(context, intent, [readRecord(host.layout)?.operation === 'init' ? start : confirm]);
   }
   await checkPorts(context, machine);
   checkDiskSpace(dataDir, 0);
   checkStaging(dataDir);
+  await checkNotDialed(machine);
   return runSteps(context, `Creating a cluster with the member ${machine.name} at ${clientUrlOf(machine)}.`, [
-    ...setup.backupSteps().map((step) => ({ ...step, run: () => checkNewBackup(setup, step) })),
+    ...setup.backupSteps(() => checkNewBackup(setup)),
     setup.certificatesStep(),
     {
       name: 'Write the configuration',
@@ -63,13 +68,26 @@ export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
   ]);
 }
 
-/** Returns whether an earlier run has created the cluster. */
+/** A member that another command has set up is not started, because its cluster may have been replaced. */
+async function requireServing({ context, machine }: Setup): Promise<void> {
+  try {
+    await retry(briefly(context), () => observeQuorum(context.connect(), [clientUrlOf(machine)]));
+  } catch (error) {
+    throw new Error(
+      `this machine has the member ${machine.name}, which does not serve (${messageOf(error)}): see \`quorate members\``,
+      { cause: error },
+    );
+  }
+}
+
+/** Returns whether the machine has this member already. */
 function checkMachine({ context, machine, installed, dataDir }: Setup): boolean {
   const { layout } = context.host;
   const record = readRecord(layout);
   const hasBegun = record?.operation === 'init';
   if (hasData(dataDir)) {
-    if (hasBegun && installed?.machine.name === machine.name && installed.peerUrl === peerUrlOf(machine)) return true;
+    const isSame = installed?.machine.name === machine.name && installed.peerUrl === peerUrlOf(machine);
+    if (isSame && record?.operation !== 'leave') return true;
   } else if (hasBegun && record.isBootstrapped === true) {
     throw new Error(
       `the cluster that was created here has lost ${dataDir}: ` +
@@ -82,8 +100,7 @@ function checkMachine({ context, machine, installed, dataDir }: Setup): boolean 
 }
 
 /** An empty cluster would become the newest state of an existing backup. */
-async function checkNewBackup({ settings }: Setup, probe: Step): Promise<void> {
-  await probe.run();
+async function checkNewBackup({ settings }: Setup): Promise<void> {
   const url = backupUrlOf(settings) ?? '';
   if ((await listWithin(url, LIST_TIMEOUT_MS)).length === 0) return;
   throw new Error(`${redactUrl(url)} holds a backup: restore it with \`quorate recover\`, or give another --backup-to`);

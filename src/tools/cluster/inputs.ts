@@ -23,8 +23,9 @@ export interface Given extends SettingsChoice {
 export function chooseSettings(context: Context, given: Given, ...stored: readonly SettingsChoice[]): SettingsChoice {
   const { report } = context;
   const known = mergeSettings(...stored);
-  const url = backupUrlOf(given) ?? backupUrlOf(known);
-  const keepsVariables = given.storesCredentials !== true && url === backupUrlOf(known);
+  const url = backupUrlOf(mergeSettings(given, known));
+  const bringsKey = url !== backupUrlOf(known) && given.environment?.['AWS_ACCESS_KEY_ID'] !== undefined;
+  const keepsVariables = given.storesCredentials !== true && !bringsKey;
   const choice = mergeSettings(keepsVariables ? { environment: known.environment } : {}, given, ...stored);
   if (url === undefined && (given.backupKey ?? given.missingKeyFile) !== undefined)
     report.warn('the backup key is not used, because there is no --backup-to');
@@ -38,7 +39,9 @@ export function chooseSettings(context: Context, given: Given, ...stored: readon
     throw new Error('--store-credentials needs an S3 backup, and AWS_ variables in this shell');
   const [taken, unused] = [unmetNames(choice.environment, known.environment), unmetNames(shell, choice.environment)];
   if (taken !== '')
-    report.warn(`storing this shell's ${taken} in ${context.host.layout.environmentFile}; invitations will hold them`);
+    report.warn(
+      `using this shell's ${taken}, to be stored in ${context.host.layout.environmentFile} and in invitations`,
+    );
   if (unused !== '')
     report.warn(`the backup keeps its stored variables; to use this shell's ${unused}, add --store-credentials`);
   return choice;
@@ -74,6 +77,6 @@ export function requireApplied({ context, planned, settings }: Setup, given: Giv
   if (unmet.length === 0) return;
   throw new Error(
     `the member was set up before, so these are not in effect: ${unmet.map(safeText).join(', ')}. ` +
-      `Omit them; to change a setting, edit ${layout.configFile} and restart the member`,
+      'Omit them; `quorate configure` changes settings and the backup',
   );
 }

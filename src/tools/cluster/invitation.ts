@@ -3,8 +3,8 @@ import { lstatSync } from 'node:fs';
 import { requireInstalled } from './config-file.ts';
 import { readText, SECRET, writeFile } from './files.ts';
 import { pairOf } from './host.ts';
+import { locateCluster } from './identity.ts';
 import { checkAddress, checkName, checkPort, extraNamesIn, type MachineChoice } from './machine.ts';
-import { readRecord } from './record.ts';
 import { completeSettings, installedSettings, mergeSettings } from './settings.ts';
 import type { ClusterSettings, SettingsChoice } from './settings.ts';
 import { briefly, observeQuorum, retry, type Context } from './steps.ts';
@@ -33,8 +33,8 @@ export async function invite(context: Context, machine: MachineChoice, given: Se
   const settings = completeSettings(choice, `copy it to ${layout.caKey}, or give --ca-key`);
   // An invitation with the wrong key would fail only on the new machine.
   void new Authority(settings.caCertificates, settings.caKey);
-  const endpoints = [installed.clientUrl, ...(readRecord(layout)?.endpoints ?? [])];
-  const view = await retry(briefly(context), () => observeQuorum(context.connect(), endpoints));
+  const { endpoints, clusterId } = await locateCluster(context);
+  const view = await retry(briefly(context), () => observeQuorum(context.connect(), endpoints, clusterId));
   context.report.warn("the invitation holds the CA's key: it is a permanent root credential");
   const inherited = extraNamesIn(hostsOf(readText(pairOf(layout, 'server').cert) ?? ''), installed.machine);
   const extraNames = [...new Set([...(machine.extraNames ?? []), ...inherited].map(checkAddress))];

@@ -7,16 +7,21 @@
 import { readFileSync } from 'node:fs';
 import { humanSize } from '#core/base/human-size.ts';
 import { messageOf } from '#core/base/thrown.ts';
+import { compareSettings, settingsToShow } from './agreement.ts';
+import type { Installed } from './config-file.ts';
+import { listDestination, requireSharedBackup } from './destination.ts';
 import { hasData, treeBytes } from './files.ts';
 import { pairOf } from './host.ts';
+import { isCopied, requireOriginal } from './identity.ts';
 import { joinRecordOf, planJoin, type Joiner, type JoinPlan } from './join-plan.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { requireNoQuorum } from './own-member.ts';
 import { acceptsConnections, checkDiskSpace, checkInbound, checkPorts } from './preflight.ts';
 import { readRecord, writeRecord, type JoinRecord } from './record.ts';
+import { backupKeyIdOf } from './settings.ts';
 import type { Setup } from './setup.ts';
 import { briefly, observeQuorum, Refusal, retry, runSteps, type Step } from './steps.ts';
-import { endpointsOf, labelOf, leaderOf, servingVoters } from './view.ts';
+import { endpointsOf, labelOf, leaderOf, servingVoters, votersOf } from './view.ts';
 import type { ClusterApi, ClusterView, MemberView } from './view.ts';
 
 export interface JoinTarget {
@@ -28,26 +33,30 @@ export interface JoinTarget {
 
 /** Resolves to the cluster with the new voter. */
 export async function join(setup: Setup, { endpoints, clusterId, replace }: JoinTarget): Promise<ClusterView> {
-  const { context } = setup;
+  const { context, installed } = setup;
   const api = context.connect(await setup.temporaryCredentials());
   const view = await retry(briefly(context), () => observeQuorum(api, endpoints, clusterId));
-  const record = joinRecordOf(view, readRecord(context.host.layout), joinerOf(setup), replace);
-  return new Join(setup, api, view, record).run();
+  const former = installed && (await isCopied(context.host, installed)) ? undefined : installed;
+  const record = joinRecordOf(view, readRecord(context.host.layout), joinerOf(setup, former), replace);
+  return new Join(setup, api, view, record, former).run();
 }
 
-function joinerOf({ machine, installed, dataDir }: Setup): Joiner {
-  const formerPeerUrl = installed?.peerUrl;
+function joinerOf({ machine, dataDir }: Setup, former: Installed | undefined): Joiner {
+  const formerPeerUrl = former?.peerUrl;
   return { name: machine.name, peerUrl: peerUrlOf(machine), formerPeerUrl, hasData: hasData(dataDir) };
 }
 
 class Join {
   readonly #setup: Setup;
   readonly #api: ClusterApi;
+  /** The member that this machine had before, unless its files are a copy of another machine's. */
+  readonly #former: Installed | undefined;
   /** The latest view with a quorum. */
   #view: ClusterView;
   #record: JoinRecord;
 
-  constructor(setup: Setup, api: ClusterApi, view: ClusterView, record: JoinRecord) {
+  constructor(setup: Setup, api: ClusterApi, view: ClusterView, record: JoinRecord, former: Installed | undefined) {
+    this.#former = former;
     this.#setup = setup;
     this.#api = api;
     this.#view = view;
@@ -58,6 +67,7 @@ class Join {
     const { context, machine } = this.#setup;
     const plan = await retry(briefly(context), () => this.#plan());
     if (plan.self?.isLearner === false) {
+      await requireOriginal(context.host, this.#setup.installed);
       const start = { name: 'Start the member', run: () => context.host.start() };
       await runSteps(context, `${machine.name} is a voter already.`, [start]);
     } else await this.#becomeVoter(plan);
@@ -68,6 +78,7 @@ class Join {
 
   async #becomeVoter(plan: JoinPlan): Promise<void> {
     const { context, machine } = this.#setup;
+    this.#checkSettings(plan);
     await this.#checkMachine(plan);
     const replacing = plan.lost === undefined ? '' : `, in place of ${labelOf(plan.lost)} (${plan.lost.id})`;
     const intent = `Adding ${machine.name} at ${clientUrlOf(machine)} to cluster ${this.#view.clusterId}${replacing}.`;
@@ -85,7 +96,7 @@ class Join {
     const setup = this.#setup;
     const clears = !ownsData && (setup.installed !== undefined || hasData(setup.dataDir));
     return [
-      ...setup.backupSteps(),
+      ...setup.backupSteps(() => this.#checkBackup()),
       ...(clears ? [{ name: 'Set the old data aside', run: () => this.#clear() }] : []),
       setup.certificatesStep(),
       ...(lost === undefined ? [] : [{ name: `Remove ${labelOf(lost)}`, run: () => this.#removeLost() }]),
@@ -97,13 +108,31 @@ class Join {
     ];
   }
 
+  #checkSettings({ lost }: JoinPlan): void {
+    const { context, planned, settings } = this.#setup;
+    const voters = votersOf(this.#view).filter(({ id }) => id !== lost?.id);
+    const { obstacles, warnings } = compareSettings(settingsToShow(planned.config, backupKeyIdOf(settings)), voters);
+    for (const warning of warnings) context.report.warn(warning);
+    if (obstacles.length === 0) return;
+    throw new Refusal(
+      `the settings do not fit the running cluster: ${obstacles.join('; ')}. Run \`quorate invite\` again on such a ` +
+        'member, or give its values with --settings, --backup-to and --backup-key-file',
+    );
+  }
+
+  #checkBackup(): void {
+    const { context, settings } = this.#setup;
+    if (!requireSharedBackup(this.#view, settings, listDestination(context, settings)))
+      context.report.warn('the cluster has written no backup to look for here: check it later with `quorate doctor`');
+  }
+
   async #checkMachine({ ownsData }: JoinPlan): Promise<void> {
-    const { context, machine, installed, dataDir } = this.#setup;
+    const { context, machine, dataDir } = this.#setup;
     const voters = servingVoters(this.#view);
     if (!ownsData) checkDiskSpace(dataDir, Math.max(...voters.map(({ state }) => state.databaseBytes)));
-    if (installed === undefined) await checkPorts(context, machine);
+    if (this.#former === undefined) await checkPorts(context, machine);
     else if (!ownsData)
-      await requireNoQuorum(context, installed, 'run `quorate leave`, or stop it if that cluster is obsolete');
+      await requireNoQuorum(context, this.#former, 'run `quorate leave`, or stop it if that cluster is obsolete');
     for (const voter of voters) {
       await Promise.any(voter.peerUrls.map((url) => this.#api.reachPeer(url))).catch((error: AggregateError) => {
         throw new Refusal(`cannot reach the peer port of ${labelOf(voter)}: ${error.errors.map(messageOf).join('; ')}`);
@@ -221,7 +250,7 @@ class Join {
   }
 
   async #plan(): Promise<JoinPlan> {
-    return planJoin(await this.#observe(), this.#record, joinerOf(this.#setup));
+    return planJoin(await this.#observe(), this.#record, joinerOf(this.#setup, this.#former));
   }
 
   async #self(): Promise<MemberView> {

@@ -1,7 +1,9 @@
 /** `leave`: removes a running member without an election, and keeps its data. */
-import type { Installed } from './config-file.ts';
+import { readInstalled, type Installed } from './config-file.ts';
+import type { Host } from './host.ts';
+import { whyNotOwn, type ClusterAddress } from './identity.ts';
 import { whyNotRemove } from './quorum.ts';
-import { writeRecord } from './record.ts';
+import { readRecord, writeRecord } from './record.ts';
 import { briefly, observeQuorum, Refusal, retry, runSteps, type Context, type Step } from './steps.ts';
 import { endpointsOf, labelOf, leaderOf, servingVoters } from './view.ts';
 import type { ClusterView, MemberView } from './view.ts';
@@ -13,6 +15,8 @@ export interface Left {
   readonly view: ClusterView;
   /** False if the cluster did not list the member. */
   readonly wasMember: boolean;
+  /** Set if it was this machine's member, which is now stopped. */
+  readonly own: Installed | undefined;
 }
 
 export function findMember({ members }: ClusterView, who: Leaver): MemberView | undefined {
@@ -24,10 +28,36 @@ export function findMember({ members }: ClusterView, who: Leaver): MemberView | 
   return found;
 }
 
-export async function leave(context: Context, endpoints: readonly string[], who: Leaver): Promise<Left> {
+/** Resolves to this machine's member, if that is the one that leaves. */
+async function ownLeaver(host: Host, view: ClusterView, who: Leaver): Promise<Installed | undefined> {
+  const installed = typeof who === 'string' ? readInstalled(host.layout) : who;
+  const member = findMember(view, who);
+  if (installed === undefined) return undefined;
+  if (member !== undefined) {
+    const reason = await whyNotOwn(host, installed, view, member);
+    if (reason === undefined) return installed;
+    if (typeof who === 'string') return undefined;
+    throw new Refusal(
+      `${labelOf(member)} may be another machine's member, because ${reason}. ` +
+        `To remove it wherever it runs, give --name ${member.id}`,
+    );
+  }
+  if (typeof who === 'string') {
+    // An interrupted run has removed the member, and has yet to stop it.
+    const record = who === installed.machine.name ? readRecord(host.layout) : undefined;
+    if (record?.operation !== 'leave' || (record.clusterId ?? view.clusterId) !== view.clusterId) return undefined;
+  }
+  // A member with data ignores the peer URL in its configuration, so that URL may be outdated.
+  if (view.members.some(({ state }) => state?.url === installed.clientUrl))
+    throw new Refusal(`this machine's member runs, but not at ${installed.peerUrl}: correct ${host.layout.configFile}`);
+  return installed;
+}
+
+export async function leave(context: Context, { endpoints, clusterId }: ClusterAddress, who: Leaver): Promise<Left> {
   const { host } = context;
   const api = context.connect();
-  let view = await retry(briefly(context), () => observeQuorum(api, endpoints));
+  let view = await retry(briefly(context), () => observeQuorum(api, endpoints, clusterId));
+  const own = await ownLeaver(host, view, who);
   const member = findMember(view, who);
   const remaining = [...endpointsOf(view.members.filter((each) => each !== member)), ...endpoints];
   // An obstacle may pass, because no member serves during a change of leader.
@@ -48,10 +78,8 @@ export async function leave(context: Context, endpoints: readonly string[], who:
       }),
   });
   await retry(briefly(context), check);
-  // A member with data ignores the peer URL in its configuration, so that URL may be outdated.
-  if (typeof who !== 'string' && member === undefined && view.members.some(({ state }) => state?.url === who.clientUrl))
-    throw new Refusal(`this machine's member runs, but not at ${who.peerUrl}: correct ${host.layout.configFile}`);
-  if (typeof who !== 'string') writeRecord(host.layout, { operation: 'leave', endpoints: [...new Set(remaining)] });
+  if (own !== undefined)
+    writeRecord(host.layout, { operation: 'leave', clusterId: view.clusterId, endpoints: [...new Set(remaining)] });
 
   const transfer = step('Transfer leadership, if it leads', ({ id }) => {
     const leader = leaderOf(view);
@@ -67,12 +95,13 @@ export async function leave(context: Context, endpoints: readonly string[], who:
   );
   const steps = [
     ...(member === undefined ? [] : [transfer, remove]),
-    ...(typeof who === 'string' ? [] : [{ name: 'Stop the member', run: () => host.stop(who.config.dataDir) }]),
+    ...(own === undefined ? [] : [{ name: 'Stop the member', run: () => host.stop(own.config.dataDir) }]),
   ];
   const intent = member && `Removing ${labelOf(member)} (${member.id}) from cluster ${view.clusterId}.`;
   await runSteps(context, intent ?? `Cluster ${view.clusterId} has no such member.`, steps);
   return {
     view: { ...view, members: view.members.filter(({ id }) => id !== member?.id) },
     wasMember: member !== undefined,
+    own,
   };
 }

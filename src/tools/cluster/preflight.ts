@@ -2,8 +2,9 @@
 import { once } from 'node:events';
 import { existsSync, statfsSync } from 'node:fs';
 import { createServer as createHttpsServer } from 'node:https';
-import { connect, createServer } from 'node:net';
+import { connect, createServer, type ListenOptions, type Socket } from 'node:net';
 import { dirname } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { humanSize } from '#core/base/human-size.ts';
 import { codeOf, messageOf } from '#core/base/thrown.ts';
 import { trustEveryCa } from '#adapters/platform/tls/tls-server.ts';
@@ -16,6 +17,8 @@ import { labelOf, type Credentials, type ListedMember } from './view.ts';
 const BASE_BYTES = 512 * 1024 ** 2;
 const CONNECT_TIMEOUT_MS = 3000;
 const INBOUND_TIMEOUT_MS = 30_000;
+/** quorate and etcd members dial a missing peer every 100 ms, and TCP repeats an unanswered attempt after a second. */
+const DIAL_WAIT_MS = 1500;
 
 export async function checkPorts({ host }: Context, machine: Machine): Promise<void> {
   const { port } = machine;
@@ -70,9 +73,7 @@ export async function checkInbound(
     request.socket.destroy();
   }).on('tlsClientError', (error) => (tlsError = ` (a TLS handshake failed: ${messageOf(error).trim()})`));
   trustEveryCa(server);
-  const host = listenHostOf(machine);
-  // Without a host, Node listens on IPv4 and IPv6, as the member does on 0.0.0.0.
-  await once(server.listen({ port: machine.port + 1, ...(host !== '0.0.0.0' && { host }) }), 'listening');
+  await once(server.listen(peerPortOf(machine)), 'listening');
   try {
     await retry({ ...context, timeoutMs: Math.min(context.timeoutMs, INBOUND_TIMEOUT_MS) }, () => {
       const missing = voters.filter(({ id }) => !seen.has(id)).map(labelOf);
@@ -82,4 +83,30 @@ export async function checkInbound(
   } finally {
     server.close().closeAllConnections();
   }
+}
+
+/** Refuses if a cluster still has a member at this address. Its CA may be unknown, so any data counts; a port check sends none. */
+export async function checkNotDialed(machine: Machine): Promise<void> {
+  const callers = new Set<string>();
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => {
+    sockets.push(socket);
+    const { remoteAddress = '' } = socket;
+    socket.on('error', () => {}).once('data', () => callers.add(remoteAddress.replace(/^::ffff:/, '')));
+  });
+  await once(server.listen(peerPortOf(machine)), 'listening');
+  await sleep(DIAL_WAIT_MS);
+  for (const socket of sockets) socket.destroy();
+  await once(server.close(), 'close');
+  if (callers.size === 0) return;
+  throw new Error(
+    `peers at ${[...callers].sort().join(', ')} still dial ${peerUrlOf(machine)}, so their cluster has a member here: ` +
+      'use `quorate join --replace`, or `quorate recover` if it has no quorum. If it is obsolete, stop those members',
+  );
+}
+
+/** Without a host, Node listens on IPv4 and IPv6, as the member does on 0.0.0.0. */
+function peerPortOf(machine: Machine): ListenOptions {
+  const host = listenHostOf(machine);
+  return { port: machine.port + 1, ...(host !== '0.0.0.0' && { host }) };
 }

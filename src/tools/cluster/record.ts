@@ -25,6 +25,7 @@ export interface JoinRecord {
 
 export interface LeaveRecord {
   readonly operation: 'leave';
+  readonly clusterId?: string;
 }
 
 export interface RecoverRecord {
@@ -48,9 +49,17 @@ export interface BlankRecord {
   readonly operation?: undefined;
 }
 
+/** The texts of the configuration file and of the environment file. */
+export interface ConfigFiles {
+  readonly config: string;
+  readonly environment: string;
+}
+
 export type OperationRecord = (InitRecord | JoinRecord | LeaveRecord | RecoverRecord | BlankRecord) & {
   /** `recover` has stopped the member, which listed these voters, and has yet to start it again. */
   readonly paused?: readonly ListedMember[] | undefined;
+  /** `configure` has replaced the files, and has yet to see the member serve. It applies while the file holds `config`. */
+  readonly configuring?: { readonly config: string; readonly previous: ConfigFiles } | undefined;
   /** The voters' client URLs, for commands that run while this machine's member is down. */
   readonly endpoints?: readonly string[];
 };

@@ -27,7 +27,7 @@ import {
 import type { Setup } from './setup.ts';
 import { checkStaging, type Staging } from './staging.ts';
 import { Refusal, retry, runSteps, type Step } from './steps.ts';
-import { labelOf, votersOf, type ClusterView, type ListedMember } from './view.ts';
+import { endpointsOf, labelOf, votersOf, type ClusterView, type ListedMember } from './view.ts';
 
 export interface NewIdentity {
   readonly dataDir: string;
@@ -347,7 +347,7 @@ async function whileStopped<T>(
 }
 
 /** One view for each endpoint that responds, because they may belong to different clusters. */
-async function observeAll(setup: Setup, { endpoints }: RecoveryRequest): Promise<ClusterView[]> {
+async function observeAll(setup: Setup, { endpoints }: Pick<RecoveryRequest, 'endpoints'>): Promise<ClusterView[]> {
   const api = setup.context.connect(await setup.temporaryCredentials());
   return (await Promise.all(endpoints.map((url) => api.observe([url]).catch(() => [])))).flat();
 }
@@ -374,11 +374,21 @@ function othersOf({ machine, installed }: Setup, voters: readonly ListedMember[]
 }
 
 async function obstaclesOf(setup: Setup, voters: readonly ListedMember[], gone: readonly string[]): Promise<string[]> {
-  const others = othersOf(setup, voters).map(async (voter) => {
-    const open = await Promise.all([...voter.peerUrls, ...voter.clientUrls].map(acceptsConnections));
-    return { ...voter, responds: open.includes(true) };
-  });
-  return recoveryObstacles(await Promise.all(others), gone);
+  const { machine, installed } = setup;
+  // This machine's member is stopped. If its former address responds, the machine is a clone.
+  const former = voters.filter(
+    ({ peerUrls }) => peerUrls.includes(installed?.peerUrl ?? '') && !peerUrls.includes(peerUrlOf(machine)),
+  );
+  const others = await Promise.all(
+    [...othersOf(setup, voters), ...former].map(async (voter) => {
+      const open = await Promise.all([...voter.peerUrls, ...voter.clientUrls].map(acceptsConnections));
+      return { ...voter, responds: open.includes(true) };
+    }),
+  );
+  // A state may list voters that the machine did not know of. The advice to stop them must not cost a quorum.
+  const endpoints = endpointsOf(others.filter(({ responds }) => responds));
+  if (endpoints.length > 0) refuseQuorum(await observeAll(setup, { endpoints }));
+  return recoveryObstacles(others, [...gone, ...former.map(({ id }) => id)]);
 }
 
 async function requireGone(setup: Setup, voters: readonly ListedMember[], gone: readonly string[]): Promise<void> {

@@ -53,8 +53,12 @@ export function completeSettings(choice: SettingsChoice, advice: string): Cluste
 /** Adds a CA and a backup key, where a new cluster was given none. */
 export async function withNewKeys(choice: SettingsChoice): Promise<SettingsChoice> {
   const hasBackup = backupUrlOf(choice) !== undefined;
-  const backupKey = choice.backupKey ?? (hasBackup ? btoa(randomBytes(32).toString('hex')) : undefined);
+  const backupKey = choice.backupKey ?? (hasBackup ? newBackupKey() : undefined);
   return { ...choice, backupKey, ...(choice.caCertificates === undefined && (await newCa(choice.caKey))) };
+}
+
+export function newBackupKey(): string {
+  return btoa(randomBytes(32).toString('hex'));
 }
 
 export async function newCa(caKey: string = newKey()): Promise<Pick<ClusterSettings, 'caCertificates' | 'caKey'>> {

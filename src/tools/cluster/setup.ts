@@ -1,11 +1,8 @@
 /** Sets up a member's files and service. `init`, `join` and `recover` share these steps. */
-import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { dirname } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { DAY_MS } from '#core/base/human-duration.ts';
 import { Authority, hostsOf, isSameKey, newKey } from './authority.ts';
 import { checkConfig, configText, parseOptions, readInstalled, warningLines, type Installed } from './config-file.ts';
+import { backupDirOf, probeDestination } from './destination.ts';
 import * as files from './files.ts';
 import { pairOf, ROLES } from './host.ts';
 import { clientUrlOf, subjectOf, type Machine } from './machine.ts';
@@ -37,7 +34,7 @@ export class Setup {
       throw new Error(
         `${context.host.layout.configFile} sets a separate wal-dir, which this command does not support: follow docs/operations.md`,
       );
-    context.host.checkPaths(this.#backupDir());
+    context.host.checkPaths(backupDirOf(settings));
     this.#checkKeys();
     this.#checkClock();
     const [path, text] = [context.host.layout.configFile, this.#configText([])];
@@ -55,10 +52,13 @@ export class Setup {
     return { ca: this.settings.caCertificates, cert: await this.#authority.issue(subject, key, DAY_MS), key };
   }
 
-  /** No step if there is no backup. */
-  backupSteps(): Step[] {
-    const url = backupUrlOf(this.settings);
-    return url === undefined ? [] : [{ name: 'Check the backup destination', run: () => this.#probeBackup(url) }];
+  /** No step if there is no backup. `check` runs once the destination is known to be writable. */
+  backupSteps(check: Step['run'] = () => {}): Step[] {
+    const run: Step['run'] = () => {
+      probeDestination(this.context, this.settings);
+      return check();
+    };
+    return backupUrlOf(this.settings) === undefined ? [] : [{ name: 'Check the backup destination', run }];
   }
 
   certificatesStep(): Step {
@@ -69,7 +69,7 @@ export class Setup {
   writeConfiguration(others: readonly ListedMember[]): void {
     const { host } = this.context;
     const { environment } = this.settings;
-    host.installService(this.#backupDir());
+    host.installService(backupDirOf(this.settings));
     host.installRenewalTimer();
     if (Object.keys(environment).length > 0)
       files.replaceFile(host.layout.environmentFile, environmentText(environment), files.SECRET);
@@ -132,32 +132,6 @@ export class Setup {
     const hasBackupKey = settings.backupKey !== undefined;
     const { options } = settings;
     return configText(this.context.host, { machine, dataDir, installed, others, options, hasBackupKey });
-  }
-
-  #backupDir(): string | undefined {
-    const url = backupUrlOf(this.settings);
-    return url?.startsWith('file:') === true ? fileURLToPath(url) : undefined;
-  }
-
-  /** Runs as the service's user and with only the unit's variables, so that root's own access proves nothing. */
-  #probeBackup(url: string): void {
-    const { host, report } = this.context;
-    const { environment } = this.settings;
-    const user = host.serviceUser();
-    const dir = this.#backupDir();
-    try {
-      // A missing parent usually is an unmounted volume.
-      if (dir !== undefined && existsSync(dirname(dir))) files.makeDirectory(dir, 0o700, user);
-    } catch {
-      // A file server may deny root what it allows the service. The probe decides.
-    }
-    if ('AWS_SESSION_TOKEN' in environment) report.warn('AWS_SESSION_TOKEN will expire, and the backup will then fail');
-    const [command, ...args] = [...host.program, 'backups', url, '--probe'];
-    const env = { PATH: process.env['PATH'], ...environment };
-    const { status, stderr, error } = spawnSync(command, args, { ...user, env, cwd: '/', encoding: 'utf8' });
-    if (status === 0) return;
-    const cause = error === undefined ? stderr.trim().replace(/^Error: /, '') : error.message;
-    throw new Error(`the member's user cannot write the backup: ${cause}`);
   }
 
   async #writeCertificates(): Promise<void> {

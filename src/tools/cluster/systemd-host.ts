@@ -3,7 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { PUBLIC, replaceFile, writeFile } from './files.ts';
-import { layoutOf, type Host, type Owner } from './host.ts';
+import { SYSTEM_LAYOUT, type Host, type Owner } from './host.ts';
+import { hasAddress, isRunning } from './local-machine.ts';
 import { realPathOf, variablesOf } from './program.ts';
 import { isHiddenFromService, MEMBER_UNIT, memberDropIn, RENEWAL_TIMER, renewalUnit, SERVICE_USER } from './units.ts';
 
@@ -19,9 +20,13 @@ export function hasSystemd(): boolean {
 }
 
 export function systemdHost(program: readonly string[]): Host {
-  const layout = layoutOf('/etc/quorate', '/var/lib/quorate/data');
+  const layout = SYSTEM_LAYOUT;
   const restarts = (): number => Number(run('systemctl', 'show', '--value', '--property=NRestarts', UNIT));
   let restartsAtStart = 0;
+  const resume = (): void => {
+    run('systemctl', 'start', '--no-block', UNIT);
+    restartsAtStart = restarts();
+  };
   return {
     layout,
     program,
@@ -53,15 +58,16 @@ export function systemdHost(program: readonly string[]): Host {
     },
     start: () => {
       run('systemctl', 'enable', UNIT);
-      run('systemctl', 'start', '--no-block', UNIT);
-      restartsAtStart = restarts();
+      resume();
     },
     stop: () => {
       if (attempt('systemctl', 'cat', UNIT) !== undefined) run('systemctl', 'disable', '--now', UNIT);
       return Promise.resolve();
     },
     pause: () => Promise.resolve(void run('systemctl', 'stop', UNIT)),
-    resume: () => void run('systemctl', 'start', '--no-block', UNIT),
+    resume,
+    hasAddress,
+    isRunning,
     isFailing: () => restarts() >= restartsAtStart + RESTARTS_MAX,
     isClockSynchronized: () => {
       const value = attempt('timedatectl', 'show', '--value', '--property=NTPSynchronized');

@@ -1,4 +1,5 @@
 /** What the commands know of a running cluster, and how they change it. IDs are hexadecimal. */
+import type { ShownSettings } from '../doctor/shown-settings.ts';
 
 export interface ListedMember {
   readonly id: string;
@@ -30,6 +31,12 @@ export interface MemberState extends MemberStatus {
   /** The IDs of the peers that it is connected to. undefined if its metrics cannot be read. */
   readonly connectedTo: readonly string[] | undefined;
   readonly clockOffsetMs: number | undefined;
+  /** undefined if its metrics cannot be read. */
+  readonly settings?: ShownSettings | undefined;
+  /** The time of the backup's newest snapshot, if this member writes the backup and has one. */
+  readonly backupSnapshotMs?: number | undefined;
+  /** The types of the cluster's active alarms. */
+  readonly alarms?: readonly string[];
 }
 
 export interface MemberView extends ListedMember {
@@ -55,6 +62,8 @@ export interface ClusterApi {
   certificateExpiresMs(url: string): Promise<number | undefined>;
   /** Rejects unless a peer port accepts this API's certificate from this machine. */
   reachPeer(peerUrl: string): Promise<void>;
+  /** The members that a peer port lists. It responds without a quorum too. */
+  listAtPeer(peerUrl: string): Promise<ListedMember[]>;
   addLearner(url: string, peerUrl: string): Promise<void>;
   promote(url: string, id: string): Promise<void>;
   remove(url: string, id: string): Promise<void>;

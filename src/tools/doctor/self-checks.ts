@@ -1,10 +1,13 @@
 /** Checks that rely on what a member reports of itself: whether it could start again, and its risky settings. */
 import { total } from '#core/base/metrics-text.ts';
 import { reportedProblems, type ReportedProblem, type SelfCheckName } from '#core/base/self-check.ts';
-import { isQuorate, Missing, type ClusterFacts, type Observed, type Scrape } from './facts.ts';
+import { AGREED_NAMES } from '#core/base/agreed-names.ts';
+import { isQuorate, known, Missing, type ClusterFacts, type Observed, type Scrape } from './facts.ts';
 import { eachScrape, note, ok, unknown, warning, type Finding, type Findings } from './finding.ts';
+import { shownSettings } from './shown-settings.ts';
 
 const AGE = 'quorate_self_check_age_seconds';
+const SAME_VALUE = 'give all members the same value; after `quorate init` or `join`, use `quorate configure`';
 export const NO_RESULT = 'look for a mount that hangs; for a slow one, raise --command-timeout';
 
 /** Only a run that began after doctor's request counts. undefined: this server has no such check. */
@@ -37,9 +40,15 @@ export function checkRestart(facts: ClusterFacts): Findings {
 }
 
 export function checkSettings(facts: ClusterFacts): Findings {
+  const all = facts.members.flatMap(({ scrape }) => known(scrape) ?? []).map(shownSettings);
+  // The check "backup" compares the destinations and the keys.
+  const differing = AGREED_NAMES.filter((name) => new Set(all.flatMap((shown) => shown[name] ?? [])).size > 1);
   return eachScrape(facts, (scrape) => {
     const { unsafeNoFsync, forceNewCluster, isComplete } = scrape.flags;
-    const findings: Finding[] = [];
+    const shown = shownSettings(scrape);
+    const findings = differing
+      .filter((name) => name in shown)
+      .map((name) => warning(`has ${name} ${shown[name]}, unlike a peer`, SAME_VALUE));
     if (unsafeNoFsync === true)
       findings.push(warning('has --unsafe-no-fsync, so a power loss loses acknowledged writes', 'remove the flag'));
     if (forceNewCluster === true) {

@@ -1,5 +1,6 @@
 /** Metrics that let `quorate doctor` and alerts judge what etcd's metrics do not show. */
 import { goDuration } from '#core/base/go-duration.ts';
+import { agreedSettings } from '#adapters/config/agreed-settings.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { UrlAddress } from '#adapters/config/url-address.ts';
 import { QUORATE_VERSION } from '#adapters/config/version.ts';
@@ -21,14 +22,12 @@ export function collectSettings(registry: MetricRegistry, config: ServerConfig, 
     'value',
   ]);
   const urls = (list: readonly UrlAddress[]): string => list.map(({ text }) => text).join();
-  const { autoCompaction: compaction } = config;
   const settings = {
     'listen-client-urls': urls(config.listenClientUrls),
     'listen-client-http-urls': urls(config.listenClientHttpUrls),
     'listen-peer-urls': urls(config.listenPeerUrls),
     'enable-grpc-gateway': config.httpAccess.gateway,
-    'auto-compaction-retention':
-      compaction?.mode === 'periodic' ? goDuration(compaction.retentionMs) : (compaction?.retentionRevisions ?? 0),
+    ...agreedSettings(config),
     'scrub-interval': goDuration(config.scrub.intervalMs),
     'unsafe-no-fsync': config.unsafeNoFsync,
   };

@@ -7,6 +7,7 @@ import { warnOfNoEffect, type Args } from '../data/command-parts.ts';
 import type { Output } from '../subcommands.ts';
 import type { Channel } from './channel.ts';
 import { chooseChannel } from './choose-channel.ts';
+import { withLocalMember } from './local-member.ts';
 import { loginsOf, type Login } from './logins.ts';
 import { connectionSettings, type ConnectionSettings } from './options.ts';
 import { routesOf, type Route } from './routes.ts';
@@ -19,7 +20,7 @@ export async function withConnection<T>(
   output: Output,
   body: (connection: Connection) => Promise<T>,
 ): Promise<T> {
-  const settings = connectionSettings(args);
+  const settings = connectionSettings(await withLocalMember(args));
   const ignore = (names: readonly string[], reason: string): void => warnOfNoEffect(args, output, names, reason);
   if (settings.user === '') ignore(['password'], 'without --user');
   else ignore(['auth-jwt-token'], 'with --user');

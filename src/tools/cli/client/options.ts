@@ -81,6 +81,10 @@ export function connectionSettings(args: Args, env: NodeJS.ProcessEnv = process.
   };
 }
 
+export function isGiven(args: Args, env: NodeJS.ProcessEnv, name: ClientFlagName): boolean {
+  return args[name] !== undefined || Boolean(env[variableOf(name)]);
+}
+
 function variableOf(flag: string): string {
   return `ETCDCTL_${flag.toUpperCase().replaceAll('-', '_')}`;
 }

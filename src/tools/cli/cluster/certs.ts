@@ -6,13 +6,14 @@ import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { certificateWarnings, issueClient, listCertificates, readCa, renewCertificates } from '../../cluster/certs.ts';
 import { SECRET, textOf, writeFile } from '../../cluster/files.ts';
+import { locateCluster } from '../../cluster/identity.ts';
 import { PHASES, rotateCa, type Phase } from '../../cluster/rotate-ca.ts';
 import { newCa } from '../../cluster/settings.ts';
 import type { Context } from '../../cluster/steps.ts';
 import { endpointsOf } from '../../cluster/view.ts';
 import { text, type Args } from '../data/command-parts.ts';
 import { columns } from './columns.ts';
-import { localEndpoints, locked, optional, type Outcome } from './context.ts';
+import { locked, optional, type Outcome } from './context.ts';
 
 /** As in `doctor`. It makes the timer's unit fail, which monitoring sees. */
 const EXIT_WARNING = 2;
@@ -47,10 +48,10 @@ export async function runIssue(context: Context, args: Args): Promise<Outcome> {
   const { host, report } = context;
   const dir = resolve(optional(args, 'out') ?? '.');
   const files = await issueClient(host.layout, text(args, 'client'), dir);
-  const known = localEndpoints(args, host);
+  const { endpoints: known, clusterId } = await locateCluster(context);
   const endpoints = await context
     .connect()
-    .observe(known)
+    .observe(known, clusterId)
     .then(({ members }) => endpointsOf(members))
     .catch((error: unknown) => {
       report.warn(`the endpoints may be outdated: ${messageOf(error)}`);

@@ -5,10 +5,13 @@ import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import * as rpc from '#core/gen/rpc.ts';
+import type { Member } from '#core/membership/member.ts';
 import { SystemNameService } from '#adapters/discovery/system-name-service.ts';
+import { parseMembers } from '#adapters/peer/member-json.ts';
 import { Refusal } from '../../cluster/steps.ts';
 import type { ClusterApi, ClusterView, ListedMember, MemberState, MemberStatus } from '../../cluster/view.ts';
-import { isQuorate, known, type Scrape } from '../../doctor/facts.ts';
+import { isQuorate, known, metric, type Scrape } from '../../doctor/facts.ts';
+import { shownSettings } from '../../doctor/shown-settings.ts';
 import { Channel } from '../client/channel.ts';
 import { failureCause } from '../client/failure-cause.ts';
 import { HttpClient } from '../client/http.ts';
@@ -76,11 +79,19 @@ export class ClusterClient implements ClusterApi {
   }
 
   async reachPeer(peerUrl: string): Promise<void> {
+    await this.#getFromPeer(peerUrl, '/version');
+  }
+
+  async listAtPeer(peerUrl: string): Promise<ListedMember[]> {
+    return parseMembers(await this.#getFromPeer(peerUrl, '/members')).map(listedOf);
+  }
+
+  async #getFromPeer(peerUrl: string, path: string): Promise<string> {
     const route = await this.#route(peerUrl);
     if (!route.isTls) throw new Refusal(`${peerUrl} has no TLS: follow docs/migrate-from-etcd.md, or turn TLS on`);
     const client = new HttpClient(route, this.#settings);
     try {
-      await client.get('/version');
+      return (await client.get(path)).body;
     } catch (error) {
       throw new Error(`${peerUrl}: ${safeText(messageOf(error).trim())}`, { cause: error });
     } finally {
@@ -123,6 +134,10 @@ export class ClusterClient implements ClusterApi {
       release: safeText(releaseOf(scrape, response.version)),
       connectedTo: scrape && links.filter(({ value }) => value > 0).map(({ labels }) => labels['Remote'] ?? ''),
       clockOffsetMs: scrape && known(scrape.clockOffsetMs),
+      settings: scrape && shownSettings(scrape),
+      backupSnapshotMs:
+        (scrape && Math.round(1000 * metric(scrape, 'quorate_backup_snapshot_timestamp_seconds'))) || undefined,
+      alarms: response.errors.flatMap((error) => /alarm:\s*(\w+)/.exec(error)?.[1] ?? []),
     };
     const list = typeof linearizable === 'string' ? await this.#list(url, false).catch(() => undefined) : linearizable;
     return { state, list, problem };
@@ -188,4 +203,8 @@ function statusOf(url: string, status: rpc.StatusResponse): MemberStatus {
 function releaseOf(scrape: Scrape | undefined, etcdVersion: string): string {
   if (scrape === undefined || !isQuorate(scrape)) return `etcd ${etcdVersion}${scrape === undefined ? ' API' : ''}`;
   return `quorate ${scrape.metrics.get('quorate_build_info')?.[0]?.labels['version'] ?? '0.3.0 or earlier'}`;
+}
+
+export function listedOf({ id, name, peerURLs, clientURLs, isLearner }: Member): ListedMember {
+  return { id: id.toString(16), name: safeText(name), peerUrls: peerURLs, clientUrls: clientURLs, isLearner };
 }

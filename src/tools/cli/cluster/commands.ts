@@ -33,14 +33,13 @@ const MACHINE: OptionTable = {
   san: string('further names or addresses for the certificates, separated by commas'),
 };
 const CA_KEY: OptionTable = { 'ca-key': string('the key of an existing CA') };
-const SETTINGS: OptionTable = {
-  cacert: string('the certificate of an existing CA'),
-  ...CA_KEY,
+const SERVER_SETTINGS: OptionTable = {
   settings: string("a YAML file with server options for all members; it may be etcd's configuration file"),
   'backup-to': string('the URL of the continuous backup; S3 credentials come from the AWS_ variables'),
   'backup-key-file': string("the backup's key; init creates one by default"),
   'store-credentials': { type: 'boolean', describe: "replace the backup's stored AWS_ variables with this shell's" },
 };
+const SETTINGS: OptionTable = { cacert: string('the certificate of an existing CA'), ...CA_KEY, ...SERVER_SETTINGS };
 const ENDPOINTS: OptionTable = { endpoints: string('client URLs of members, separated by commas') };
 const CONNECTION: OptionTable = {
   ...ENDPOINTS,
@@ -81,6 +80,20 @@ const DEFINITIONS: readonly Definition[] = [
     'can-stop',
     { wait: { type: 'boolean', describe: 'wait until it can, up to --timeout' }, ...OTHER_MEMBER, ...CONNECTION },
     async () => (await membership()).runCanStop,
+  ],
+  [
+    'configure',
+    {
+      set: string('KEY=VALUE, as in the configuration file; null removes the setting. It may be repeated'),
+      ...SERVER_SETTINGS,
+      settings: string('a YAML file with the server options to change'),
+      'backup-key-file': string("the backup's key; the first member with a backup creates one by default"),
+      invitation: string("an invitation, for the backup's URL, key and credentials; - is standard input"),
+      'allow-downtime': { type: 'boolean', describe: 'restart although the other voters are no quorum' },
+      'dry-run': { type: 'boolean', describe: 'only validate the settings, and show the difference' },
+      ...TIMEOUT,
+    },
+    async () => (await import('./configure.ts')).runConfigure,
   ],
   [
     'recover [path..]',

@@ -5,15 +5,15 @@ import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { buffer as readStream } from 'node:stream/consumers';
 import { codeOf } from '#core/base/thrown.ts';
-import { parseGivenOptions, readInstalled } from '../../cluster/config-file.ts';
+import { mergeOptions, parseGivenOptions, type Options } from '../../cluster/config-file.ts';
 import { lockDirectory, readBytes, SECRET, textOf, writeFile } from '../../cluster/files.ts';
 import { folderHost } from '../../cluster/folder-host.ts';
 import { pairOf, type Host } from '../../cluster/host.ts';
+import { locateCluster, type ClusterAddress } from '../../cluster/identity.ts';
 import type { Given } from '../../cluster/inputs.ts';
 import { parseInvitation, type Invitation } from '../../cluster/invitation.ts';
 import { checkAddress, type MachineChoice } from '../../cluster/machine.ts';
 import { programOf } from '../../cluster/program.ts';
-import { readRecord } from '../../cluster/record.ts';
 import type { Context, Reporter } from '../../cluster/steps.ts';
 import { hasSystemd, systemdHost } from '../../cluster/systemd-host.ts';
 import type { Credentials } from '../../cluster/view.ts';
@@ -84,18 +84,12 @@ export function givenEndpoints(args: Args): readonly string[] {
   return 'endpoints' in args ? connectionSettings(args, {}).endpoints : [];
 }
 
-/** This machine's member comes first, so that its cluster is the one that is examined. */
-export function localEndpoints(args: Args, { layout }: Host): string[] {
-  const installed = readInstalled(layout);
-  const own = installed === undefined ? [] : [installed.clientUrl];
-  return [...new Set([...own, ...givenEndpoints(args), ...(readRecord(layout)?.endpoints ?? [])])];
-}
-
 /** For a command that need not concern this machine's member. */
-export function anyEndpoints(args: Args, host: Host): readonly string[] {
-  const endpoints = 'endpoints' in args ? givenEndpoints(args) : localEndpoints(args, host);
-  if (endpoints.length > 0) return endpoints;
-  throw new Error(`no member is set up in ${host.layout.configDir}: run this as root on a member, or give --endpoints`);
+export async function anyCluster(context: Context, args: Args): Promise<ClusterAddress> {
+  const cluster = 'endpoints' in args ? { endpoints: givenEndpoints(args) } : await locateCluster(context);
+  if (cluster.endpoints.length > 0) return cluster;
+  const { configDir } = context.host.layout;
+  throw new Error(`no member is set up in ${configDir}: run this as root on a member, or give --endpoints`);
 }
 
 /** An empty value usually comes from an unset shell variable, and must not select a default. */
@@ -134,7 +128,9 @@ export function givenSettings(args: Args): Given {
   if (settings.includes('PRIVATE KEY-----'))
     throw new BadArguments('--settings holds a private key, and all users can read the configuration file');
   const backupUrl = optional(args, 'backup-to');
-  const { 'backup-key-file': named, ...options } = parseGivenOptions(`--settings ${text(args, 'settings')}`, settings);
+  const fromFile = parseGivenOptions(`--settings ${text(args, 'settings')}`, settings);
+  const assigned = [args['set'] ?? []].flat().map(String).map(parseAssignment);
+  const { 'backup-key-file': named, ...options } = assigned.reduce((base, over) => mergeOptions(over, base), fromFile);
   const keyFile = typeof named === 'string' && named !== '' ? named : undefined;
   const backupKey = read('backup-key-file') ?? (keyFile === undefined ? undefined : readBytes(keyFile));
   return {
@@ -147,6 +143,13 @@ export function givenSettings(args: Args): Given {
     storesCredentials: args['store-credentials'] === true,
     environment: process.env as Record<string, string>,
   };
+}
+
+/** `KEY=VALUE`, with the value in YAML. */
+function parseAssignment(assignment: string): Options {
+  const [, key, value] = /^([\w-]+)=(.+)$/.exec(assignment) ?? [];
+  if (key === undefined) throw new BadArguments('--set takes KEY=VALUE; the value null removes a setting');
+  return parseGivenOptions(`--set ${key}`, `${key}: ${value}`);
 }
 
 /** `-` is standard input. */

@@ -5,11 +5,12 @@ import { messageOf } from '#core/base/thrown.ts';
 import { bootstrapDirectory } from '#member/offline/offline-member.ts';
 import { DEFAULT_OPTIONS, readInstalled, requireInstalled } from '../../cluster/config-file.ts';
 import { SECRET } from '../../cluster/files.ts';
+import { locateCluster, type ClusterAddress } from '../../cluster/identity.ts';
 import { init } from '../../cluster/init.ts';
 import { chooseSettings, requireApplied, warnOfOwnKeys } from '../../cluster/inputs.ts';
 import { invite, saveInvitation } from '../../cluster/invitation.ts';
 import { join } from '../../cluster/join.ts';
-import { findMember, leave } from '../../cluster/leave.ts';
+import { findMember, leave, type Leaver, type Left } from '../../cluster/leave.ts';
 import { chooseMachine, clientUrlOf, interfaceAddresses, type MachineChoice } from '../../cluster/machine.ts';
 import { sizeWarning, whyNotStop } from '../../cluster/quorum.ts';
 import { completeSettings, installedSettings, withNewKeys } from '../../cluster/settings.ts';
@@ -18,7 +19,7 @@ import { Setup } from '../../cluster/setup.ts';
 import { retry, type Context } from '../../cluster/steps.ts';
 import { endpointsOf, labelOf, votersOf, type ClusterView, type MemberView } from '../../cluster/view.ts';
 import { BadArguments, text, type Args } from '../data/command-parts.ts';
-import { anyEndpoints, givenEndpoints, givenMachine, givenSettings, localEndpoints, locked } from './context.ts';
+import { anyCluster, givenEndpoints, givenMachine, givenSettings, locked } from './context.ts';
 import { optional, readInvitation, type Outcome } from './context.ts';
 import { columns } from './columns.ts';
 
@@ -45,7 +46,8 @@ export function runInit(context: Context, args: Args): Promise<Outcome> {
     const { name } = setup.machine;
     const endpoint = clientUrlOf(setup.machine);
     const keys = [layout.caKey, layout.backupKey].filter((path) => existsSync(path));
-    if (choice.options?.['backup-to'] === undefined) context.report.warn('the cluster has no backup: see --backup-to');
+    if (choice.options?.['backup-to'] === undefined)
+      context.report.warn('the cluster has no backup: add one with `quorate configure --backup-to`');
     return {
       lines: [
         `${name} ${isManaged ? 'serves' : 'will serve'} at ${endpoint}.`,
@@ -99,17 +101,21 @@ export async function runJoin(context: Context, args: Args): Promise<Outcome> {
 }
 
 export async function runLeave(context: Context, args: Args): Promise<Outcome> {
-  const { host } = context;
-  const name = optional(args, 'name');
-  if (name !== undefined && name !== readInstalled(host.layout)?.machine.name) {
-    const { view, wasMember } = await leave(context, anyEndpoints(args, host), name);
+  const { layout } = context.host;
+  const who = optional(args, 'name') ?? requireInstalled(layout);
+  const run = async (): Promise<Left> => leave(context, await clusterOf(context, args, who), who);
+  const { view, wasMember, own } = await (existsSync(layout.configFile) ? locked(context, run) : run());
+  const name = typeof who === 'string' ? who : who.machine.name;
+  if (own === undefined) {
     const result = wasMember ? 'has left, and exits by itself. Keep it from restarting' : 'is not a member';
     return changed(context, view, `${name} ${result}.`, { name, wasMember });
   }
-  const installed = requireInstalled(host.layout);
-  const { view, wasMember } = await locked(context, () => leave(context, localEndpoints(args, host), installed));
-  const { name: own, dataDir } = installed.config;
-  return changed(context, view, `${own} has left. Its data is kept in ${dataDir}.`, { name: own, wasMember, dataDir });
+  const { dataDir } = own.config;
+  return changed(context, view, `${name} has left. Its data is kept in ${dataDir}.`, { name, wasMember, dataDir });
+}
+
+function clusterOf(context: Context, args: Args, who: Leaver): Promise<ClusterAddress> {
+  return typeof who === 'string' ? anyCluster(context, args) : locateCluster(context, givenEndpoints(args));
 }
 
 function changed({ report }: Context, view: ClusterView, result: string, json: object): Outcome {
@@ -125,7 +131,8 @@ function changed({ report }: Context, view: ClusterView, result: string, json: o
 
 export async function runMembers(context: Context, args: Args): Promise<Outcome> {
   const api = context.connect();
-  const view = await api.observe(anyEndpoints(args, context.host));
+  const { endpoints, clusterId } = await anyCluster(context, args);
+  const view = await api.observe(endpoints, clusterId);
   const expiries = await Promise.all(
     view.members.map(async ({ state }) => state && (await api.certificateExpiresMs(state.url))),
   );
@@ -158,9 +165,14 @@ export async function runMembers(context: Context, args: Args): Promise<Outcome>
     String(lag ?? '-'),
     certificateExpires?.slice(0, 10) ?? '-',
   ]);
+  const alarms = [...new Set(view.members.flatMap(({ state }) => state?.alarms ?? []))];
   return {
-    lines: columns([['NAME', 'ID', 'ROLE', 'HEALTH', 'RELEASE', 'LAG', 'EXPIRES'], ...rows]),
-    json: { clusterId: view.clusterId, hasQuorum: view.hasQuorum, members },
+    lines: [
+      ...columns([['NAME', 'ID', 'ROLE', 'HEALTH', 'RELEASE', 'LAG', 'EXPIRES'], ...rows]),
+      ...(view.hasQuorum ? [] : ['NO QUORUM: start the missing voters, or see `quorate recover`.']),
+      ...alarms.map((alarm) => `ALARM ${alarm}: see \`quorate doctor\`.`),
+    ],
+    json: { clusterId: view.clusterId, hasQuorum: view.hasQuorum, alarms, members },
   };
 }
 
@@ -173,9 +185,9 @@ export async function runCanStop(context: Context, args: Args): Promise<Outcome>
   const { host } = context;
   const who = optional(args, 'name') ?? requireInstalled(host.layout);
   const name = typeof who === 'string' ? who : who.machine.name;
-  const endpoints = typeof who === 'string' ? anyEndpoints(args, host) : localEndpoints(args, host);
+  const { endpoints, clusterId } = await clusterOf(context, args, who);
   const check = async (): Promise<undefined> => {
-    const view = await context.connect().observe(endpoints);
+    const view = await context.connect().observe(endpoints, clusterId);
     const member = findMember(view, who);
     const obstacle = member ? whyNotStop(view, member.id) : `cluster ${view.clusterId} does not list it`;
     if (obstacle !== undefined) throw new Error(obstacle);

@@ -2,6 +2,7 @@
 import { resolve, sep } from 'node:path';
 import type { Target } from '#adapters/backup/target.ts';
 import { readInstalled } from '../../cluster/config-file.ts';
+import { locateCluster } from '../../cluster/identity.ts';
 import { chooseSettings, requireApplied, warnOfOwnKeys } from '../../cluster/inputs.ts';
 import { clientUrlOf } from '../../cluster/machine.ts';
 import { realPathOf } from '../../cluster/program.ts';
@@ -14,7 +15,7 @@ import type { Context } from '../../cluster/steps.ts';
 import { targetOf, warnOfFuture } from '../data/backup-commands.ts';
 import { BadArguments, text, type Args } from '../data/command-parts.ts';
 import { columns } from './columns.ts';
-import { givenSettings, listOf, localEndpoints, locked, optional, readInvitation, type Outcome } from './context.ts';
+import { givenEndpoints, givenSettings, listOf, locked, optional, readInvitation, type Outcome } from './context.ts';
 import { setupOf } from './membership.ts';
 import { StoredSurvivors } from './survivors.ts';
 
@@ -36,13 +37,14 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     adoptEnvironment(setup.settings.environment);
     const { dirs, from, target, choice } = sourcesOf(setup, args);
     warnOfFuture(target, (line) => report.warn(line));
+    const { endpoints } = await locateCluster(context, [...givenEndpoints(args), ...(invitation?.endpoints ?? [])]);
     let states: object[] = [];
     const request: RecoveryRequest = {
       survivors: new StoredSurvivors(dirs, setup.settings, target, report),
       from,
       choice,
       gone: listOf(args, 'gone'),
-      endpoints: [...new Set([...localEndpoints(args, host), ...(invitation?.endpoints ?? [])])],
+      endpoints,
       onSurvey: (survey) => {
         states = survey.candidates.map((each) => ({ ...each, loses: lossOf(each, survey) }));
         for (const line of surveyLines(survey)) report.say(line);

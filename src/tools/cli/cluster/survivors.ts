@@ -2,9 +2,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
-import type { Member } from '#core/membership/member.ts';
 import { branchesOf, growthBetween, openBranches, replacedRevision } from '#adapters/backup/branches.ts';
 import type { Branch, Growth } from '#adapters/backup/branches.ts';
 import type { Chain, Generation } from '#adapters/backup/catalog.ts';
@@ -28,6 +26,7 @@ import { compareBackup, type InspectedBackup } from '../data/inspect-backup.ts';
 import { inspect, type InspectedDirectory } from '../data/inspect.ts';
 import { snapshotStatus } from '../data/snapshot-status.ts';
 import { withTemporaryDirectory } from '../temporary-files.ts';
+import { listedOf } from './cluster-client.ts';
 
 const LIST_TIMEOUT_MS = 60_000;
 const REHEARSAL = { name: 'rehearsal', peerUrl: 'https://localhost:2380', token: 'rehearsal' };
@@ -267,8 +266,4 @@ function forkText(branches: readonly Branch[]): string {
     return `generation ${newest.generation.text} (${stateText(newest.end)}${from ?? ''})`;
   });
   return `several histories in the backup continued side by side: ${texts.join(' and ')}`;
-}
-
-function listedOf({ id, name, peerURLs, clientURLs, isLearner }: Member): ListedMember {
-  return { id: id.toString(16), name: safeText(name), peerUrls: peerURLs, clientUrls: clientURLs, isLearner };
 }

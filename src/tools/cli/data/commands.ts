@@ -172,8 +172,8 @@ async function save(args: Args, output: Output): Promise<string> {
   requireOneEndpoint(connectionSettings(args).endpoints);
   const file = text(args, 'filename');
   await withConnection(args, output, (connection) => {
-    // --discovery-srv may have found several.
-    requireOneEndpoint(connection.endpoints);
+    // --discovery-srv may have found several. Of this machine's cluster, any member that serves will do.
+    if (connection.settings.srv.domain !== '') requireOneEndpoint(connection.endpoints);
     return saveSnapshot(file, connection);
   });
   return `Snapshot saved at ${file}`;

@@ -4,6 +4,7 @@ import { safeText } from '#core/base/key-text.ts';
 import { CHECK_NAMES, runChecks, type CheckName, type Report } from '../../doctor/checks.ts';
 import { CALL_TIMEOUT_MS } from '../client/channel.ts';
 import { withConnection } from '../client/connection.ts';
+import { withLocalMember } from '../client/local-member.ts';
 import { connectionSettings } from '../client/options.ts';
 import { BadArguments, warnOfNoEffect, type Args } from '../data/command-parts.ts';
 import type { Output } from '../output.ts';
@@ -18,7 +19,7 @@ export async function doctor(given: Args, output: Output): Promise<Report> {
   if (skipped.includes('data')) warnOfNoEffect(given, output, ['deep'], 'with --skip=data');
   const isDeep = given['deep'] === true && !skipped.includes('data');
   const { commandTimeoutMs } = connectionSettings(given);
-  const args = commandTimeoutMs > 0 ? given : { ...given, 'command-timeout': COMMAND_TIMEOUT };
+  const args = await withLocalMember(commandTimeoutMs > 0 ? given : { ...given, 'command-timeout': COMMAND_TIMEOUT });
   const facts = await gatherFacts({
     settings: connectionSettings(args),
     session: await logIn(args, output),

@@ -4,7 +4,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { appendFileSync, copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parse } from 'yaml';
 import { DAY_MS } from '#core/base/human-duration.ts';
 import { Authority, certificatesIn, newKey } from '#tools/cluster/authority.ts';
@@ -21,6 +21,12 @@ import { runQuorate, type CommandResult } from '../../../support/run-subcommand.
 
 const example = (name: string): string =>
   readFileSync(join(import.meta.dirname, '../../../../deploy/systemd', name), 'utf8');
+
+// It listens for over a second.
+vi.mock('#tools/cluster/preflight.ts', async (original) => ({
+  ...(await original<object>()),
+  checkNotDialed: () => {},
+}));
 
 const SILENT = { say: () => {}, note: () => {}, warn: () => {} };
 

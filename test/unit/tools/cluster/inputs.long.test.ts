@@ -81,7 +81,7 @@ test('one key of a section does not displace the others', () => {
 test("the shell's credentials replace the stored ones only on request, and never silently", async () => {
   const folder = newFolder();
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'of-the-cluster');
-  expect((await folder.run(...INIT, '--backup-to', 's3://b')).error).toMatch(/Warning: storing .*AWS_SECRET/);
+  expect((await folder.run(...INIT, '--backup-to', 's3://b')).error).toMatch(/Warning: using .*AWS_SECRET/);
   const recover = async (...more: string[]): Promise<string> => {
     vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'personal').stubEnv('AWS_SESSION_TOKEN', 'personal');
     const { exitCode, error } = await folder.run('recover', '--apply', '--from', join(folder.dir, 'data'), ...more);
@@ -90,7 +90,7 @@ test("the shell's credentials replace the stored ones only on request, and never
   };
   expect(await recover()).toContain('add --store-credentials');
   expect(folder.read('backup.env')).not.toContain('personal');
-  expect(await recover('--store-credentials')).toContain('Warning: storing');
+  expect(await recover('--store-credentials')).toContain('Warning: using');
   expect(folder.read('backup.env')).not.toContain('of-the-cluster');
 });
 

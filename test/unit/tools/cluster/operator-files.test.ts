@@ -16,6 +16,12 @@ import { systemdHost } from '#tools/cluster/systemd-host.ts';
 import { lacks, LINUX, program } from '../../../support/needs.ts';
 import { Folder } from './folder.ts';
 
+// It listens for over a second.
+vi.mock('#tools/cluster/preflight.ts', async (original) => ({
+  ...(await original<object>()),
+  checkNotDialed: () => {},
+}));
+
 const SILENT = { say: () => {}, note: () => {}, warn: () => {} };
 const INIT = ['init', '--name', 'q1', '--address', '127.0.0.1', '--port', '9861'];
 const SERVER = { commonName: 'q1', hosts: ['lb.example', '127.0.0.1'], usages: ['server', 'client'] } as const;

@@ -29,6 +29,7 @@ vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 vi.mock('#tools/cluster/preflight.ts', () => ({
   acceptsConnections: vi.fn<() => Promise<boolean>>(() => Promise.resolve(false)),
   checkPorts: () => Promise.resolve(),
+  checkNotDialed: () => Promise.resolve(),
   checkDiskSpace: () => {},
 }));
 

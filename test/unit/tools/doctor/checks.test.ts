@@ -215,6 +215,14 @@ test.for<[string, Record<string, Change>, RegExp]>([
     { b: { series: { [INFO]: undefined, [INFO.replace('g1', 'g2')]: 1 } } },
     /^warning backup \[b\] finds the generation g2/,
   ],
+  [
+    'a setting that differs',
+    {
+      a: { series: { etcd_server_quota_backend_bytes: 9 } },
+      b: { series: { 'quorate_setting_info{name="quota-backend-bytes",value="8"}': 1 } },
+    },
+    /^warning settings \[b\] has quota-backend-bytes 8, unlike a peer/,
+  ],
   ['--unsafe-no-fsync', { b: { flags: { unsafeNoFsync: true } } }, /^warning settings \[b\] has --unsafe-no-fsync/],
   [
     '--force-new-cluster',

@@ -1,0 +1,289 @@
+/**
+ * `configure`: changes the settings of this machine's member, restarts it, and returns to the old ones if it does not serve.
+ *
+ * The record holds the old files until the outcome is known, so a second run still restarts, and can still return.
+ */
+import { redactUrl } from '#core/base/redact-url.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import type { ShownSettings } from '../doctor/shown-settings.ts';
+import { differingNames, hiddenSettings, settingsToShow } from './agreement.ts';
+import * as configFile from './config-file.ts';
+import { changeLines, checkChange, needsNewKey, whyDowntime } from './configure-plan.ts';
+import { backupDirOf, isOfCluster, listDestination, probeDestination, requireSharedBackup } from './destination.ts';
+import { ensureKey, PUBLIC, readBytes, readText, replaceFile, SECRET } from './files.ts';
+import { locateCluster, requireOriginal, type ClusterAddress } from './identity.ts';
+import { chooseSettings, type Given } from './inputs.ts';
+import type { Invitation } from './invitation.ts';
+import { findMember } from './leave.ts';
+import { acceptsConnections } from './preflight.ts';
+import { quorumOf, whyNotStop } from './quorum.ts';
+import { readRecord, writeRecord, type ConfigFiles, type OperationRecord } from './record.ts';
+import { backupKeyIdOf, backupUrlOf, environmentText, installedSettings, newBackupKey } from './settings.ts';
+import type { SettingsChoice } from './settings.ts';
+import { briefly, observeQuorum, Refusal, retry, runSteps, type Context } from './steps.ts';
+import { labelOf, votersOf, type ClusterView, type MemberView } from './view.ts';
+
+export interface ConfigureRequest {
+  readonly given: Given;
+  /** Supplies the backup's URL, key and variables. */
+  readonly invitation?: Invitation | undefined;
+  readonly allowsDowntime?: boolean;
+  readonly isDryRun?: boolean;
+}
+
+export interface Configured {
+  /** `stored`: the member is down. `waiting`: it runs with the new settings, but has no quorum. */
+  readonly state: 'unchanged' | 'planned' | 'stored' | 'waiting' | 'serving';
+  readonly changes: readonly string[];
+  readonly differing: readonly { readonly name: string; readonly settings: readonly string[] }[];
+}
+
+interface Change {
+  readonly settings: SettingsChoice;
+  readonly files: ConfigFiles;
+  readonly shown: ShownSettings;
+  readonly lines: readonly string[];
+  readonly affectsBackup: boolean;
+}
+
+export async function configure(context: Context, request: ConfigureRequest): Promise<Configured> {
+  const installed = configFile.requireInstalled(context.host.layout);
+  await requireOriginal(context.host, installed);
+  const cluster = await locateCluster(context);
+  const api = context.connect();
+  const view = await retry(briefly(context), () => observeQuorum(api, cluster.endpoints, cluster.clusterId))
+    .catch(() => api.observe(cluster.endpoints, cluster.clusterId))
+    .catch(() => undefined);
+  const clusterId = view?.clusterId ?? cluster.clusterId;
+  const invitedId = request.invitation?.clusterId;
+  if (invitedId !== undefined && clusterId !== undefined && invitedId !== clusterId)
+    throw new Refusal(`the invitation is of cluster ${invitedId}, not ${clusterId}: run \`quorate invite\` again`);
+  return new Configure(context, installed, { ...cluster, clusterId }, view).run(request);
+}
+
+class Configure {
+  readonly #context: Context;
+  readonly #installed: configFile.Installed;
+  readonly #cluster: ClusterAddress;
+  /** Before the change. undefined if no member responded. */
+  readonly #view: ClusterView | undefined;
+  readonly #self: MemberView | undefined;
+  readonly #others: readonly MemberView[] | undefined;
+
+  constructor(context: Context, installed: configFile.Installed, cluster: ClusterAddress, view?: ClusterView) {
+    this.#context = context;
+    this.#installed = installed;
+    this.#cluster = cluster;
+    this.#view = view;
+    this.#self = view && findMember(view, installed);
+    this.#others = view?.members.filter((member) => member !== this.#self);
+  }
+
+  async run(request: ConfigureRequest): Promise<Configured> {
+    const { report } = this.#context;
+    const change = this.#plan(request);
+    for (const line of change.lines) report.say(line);
+    const state = request.isDryRun === true ? 'planned' : await this.#apply(change, request.allowsDowntime === true);
+    if (this.#others === undefined) report.warn('no member responded, so nothing was compared with the cluster');
+    for (const warning of hiddenSettings(change.shown, this.#others ?? [])) report.warn(warning);
+    const differing = (this.#others ?? [])
+      .map((member) => ({ name: labelOf(member), settings: differingNames(change.shown, member) }))
+      .filter(({ settings }) => settings.length > 0);
+    return { state, changes: change.lines, differing };
+  }
+
+  #plan(request: ConfigureRequest): Change {
+    const { host, report } = this.#context;
+    const { options: before, config } = this.#installed;
+    const current = installedSettings(host.layout, this.#installed);
+    const settings = this.#settingsOf(request, current);
+    const addsKey = settings.backupKey !== undefined && current.backupKey === undefined;
+    const merged = { ...before, ...settings.options, ...(addsKey && { 'backup-key-file': host.layout.backupKey }) };
+    const options = Object.fromEntries(Object.entries(merged).filter(([, value]) => value !== null));
+    const { options: given } = request.given;
+    const ownKeys = Object.keys(given).filter(
+      (key) => !(key in configFile.sharedOptions(given)) && given[key] !== before[key],
+    );
+    if (ownKeys.length > 0)
+      throw new Refusal(
+        `this command does not change a member's identity, addresses or directories: omit ${ownKeys.join(', ')}`,
+      );
+    const old = this.#files();
+    const lines = changeLines(before, options);
+    const text = lines.length === 0 ? old.config : configFile.optionsText(options);
+    const checked = configFile.checkConfig(host.layout.configFile, text);
+    const ignored = checked.warnings
+      .map(({ fields }) => String(fields['key']).replaceAll('/', '.'))
+      .filter((key) => configFile.flatOptions(given).has(key));
+    if (ignored.length > 0) throw new Refusal(`the server would ignore ${ignored.join(', ')}: see docs/flags.md`);
+    for (const line of configFile.warningLines(checked)) report.warn(line);
+    const shown = settingsToShow(checked.config, backupKeyIdOf(settings));
+    checkChange(settingsToShow(config, backupKeyIdOf(current)), shown, this.#view?.members ?? []);
+    const { environment = {} } = settings;
+    const variables = configFile.unmetKeys(environment, current.environment ?? {});
+    const files = { config: text, environment: variables.length > 0 ? environmentText(environment) : old.environment };
+    const url = backupUrlOf(settings);
+    const affectsBackup = url !== undefined && (url !== backupUrlOf(current) || addsKey || variables.length > 0);
+    return { settings, files, shown, affectsBackup, lines: [...lines, ...variables.map((name) => `${name}: changed`)] };
+  }
+
+  #settingsOf({ given, invitation }: ConfigureRequest, current: SettingsChoice): SettingsChoice {
+    const { layout } = this.#context.host;
+    const url = invitation && backupUrlOf(invitation.settings);
+    if (invitation !== undefined && url === undefined)
+      throw new Refusal('the invitation has no backup: run `quorate invite` on a member that has one');
+    const invited = invitation === undefined ? {} : { ...invitation.settings, options: { 'backup-to': url } };
+    const backupKey = current.backupKey ?? readBytes(layout.backupKey)?.toString('base64');
+    const isNew = backupUrlOf(current) === undefined;
+    const settings = chooseSettings(this.#context, given, invited, current, isNew ? { backupKey } : {});
+    if (backupUrlOf(settings) === undefined) return settings;
+    if (settings.backupKey === undefined) {
+      if (isNew && needsNewKey(this.#others)) return { ...settings, backupKey: newBackupKey() };
+      this.#context.report.warn('this member has no backup key, so its backup is not encrypted: see --backup-key-file');
+    } else if (backupKey !== undefined && backupKeyIdOf({ backupKey }) !== backupKeyIdOf(settings))
+      throw new Refusal(
+        'this machine has another backup key, which is never overwritten: see "Rotating the key" in docs/backup.md',
+      );
+    return settings;
+  }
+
+  async #apply(change: Change, allowsDowntime: boolean): Promise<Configured['state']> {
+    const { host } = this.#context;
+    const { config, machine } = this.#installed;
+    const record = readRecord(host.layout)?.configuring;
+    const interrupted = record?.config === this.#files().config ? record : undefined;
+    // The file may have been edited without a restart.
+    const isStale = this.#self !== undefined && differingNames(change.shown, this.#self).length > 0;
+    if (change.lines.length === 0 && interrupted === undefined && !isStale) return 'unchanged';
+    const runs = this.#self?.state !== undefined || host.isRunning(config.dataDir);
+    const downtime = runs ? whyDowntime(this.#view, this.#self) : undefined;
+    if (downtime !== undefined && !allowsDowntime)
+      throw new Refusal(`${downtime}, so a restart means downtime: add --allow-downtime`);
+    // A member that is down may have to stay so, as after a recovery elsewhere.
+    const restarts = runs || interrupted !== undefined;
+    const previous = interrupted?.previous ?? this.#files();
+    let state: Configured['state'] = 'stored';
+    const write = (): void => {
+      if (restarts) this.#record({ config: change.files.config, previous });
+      this.#writeKey(change.settings);
+      this.#write(change.files);
+    };
+    const restart = async (): Promise<void> => void (state = await this.#restartOrReturn(previous));
+    const wait = { name: 'Wait until the member can stop', run: () => this.#awaitCanStop(allowsDowntime) };
+    await runSteps(this.#context, `Changing the settings of ${machine.name}.`, [
+      ...(change.affectsBackup ? [{ name: 'Check the backup destination', run: () => this.#checkBackup(change) }] : []),
+      ...(runs && downtime === undefined ? [wait] : []),
+      { name: 'Write the configuration', run: write },
+      ...(restarts ? [{ name: 'Restart the member', run: restart }] : []),
+    ]);
+    return state;
+  }
+
+  #checkBackup({ settings }: Change): void {
+    const { host, report } = this.#context;
+    const [before, url = ''] = [backupUrlOf(this.#installed), backupUrlOf(settings)];
+    host.checkPaths(backupDirOf(settings));
+    probeDestination(this.#context, settings);
+    if (url === before) return;
+    const listed = listDestination(this.#context, settings);
+    if (before === undefined && this.#view !== undefined && requireSharedBackup(this.#view, settings, listed)) return;
+    const { clusterId } = this.#cluster;
+    if (listed.length > 0 && !listed.some((each) => clusterId !== undefined && isOfCluster(each, clusterId)))
+      throw new Refusal(
+        `${redactUrl(url)} holds a backup that is not known as this cluster's: give another --backup-to`,
+      );
+    report.warn('only the leader writes the backup: once every member has this destination, run `quorate doctor`');
+  }
+
+  async #awaitCanStop(allowsDowntime: boolean): Promise<void> {
+    const context = this.#context;
+    try {
+      await retry(allowsDowntime ? briefly(context) : context, async () => {
+        const view = await this.#observe();
+        const self = findMember(view, this.#installed);
+        const obstacle = self ? whyNotStop(view, self.id) : `cluster ${view.clusterId} does not list this member`;
+        if (obstacle !== undefined) throw new Error(obstacle);
+      });
+    } catch (error) {
+      if (!allowsDowntime) throw new Error(`${messageOf(error)}. Fix that, or add --allow-downtime`, { cause: error });
+      context.report.warn(`accepting downtime: ${messageOf(error)}`);
+    }
+  }
+
+  async #restartOrReturn(previous: ConfigFiles): Promise<'serving' | 'waiting'> {
+    const { host, report } = this.#context;
+    await this.#restart();
+    try {
+      const state = await this.#awaitStart();
+      this.#record(undefined);
+      return state;
+    } catch (error) {
+      report.say('Returning to the old settings.');
+      this.#write(previous);
+      this.#record({ config: previous.config, previous });
+      await this.#restart();
+      const outcome = await this.#awaitStart().then((state) => `the member is ${state}`, messageOf);
+      this.#record(undefined);
+      throw new Error(
+        `the new settings failed (${messageOf(error)}): ${host.logHint}. The old ones are back: ${outcome}`,
+        { cause: error },
+      );
+    }
+  }
+
+  async #restart(): Promise<void> {
+    await this.#context.host.pause(this.#installed.config.dataDir);
+    this.#context.host.resume();
+  }
+
+  #awaitStart(): Promise<'serving' | 'waiting'> {
+    return retry(this.#context, async () => {
+      if (this.#context.host.isFailing()) throw new Refusal('the member exits at each start');
+      const view = await this.#observe().catch(() => undefined);
+      const self = view && findMember(view, this.#installed);
+      if (self?.state !== undefined && (self.state.isServing || self.isLearner)) return 'serving';
+      if (!(await acceptsConnections(this.#installed.peerUrl))) throw new Error('the member does not run');
+      if (view?.hasQuorum !== true && !(await this.#expectsQuorum())) return 'waiting';
+      throw new Error(`the member does not serve: ${self?.problem ?? 'it does not respond'}`);
+    });
+  }
+
+  /** The new settings are blamed only if there was a quorum before, and enough voters for one still run. */
+  async #expectsQuorum(): Promise<boolean> {
+    if (this.#view?.hasQuorum !== true) return false;
+    const running = await Promise.all(votersOf(this.#view).map(({ peerUrls: [url = ''] }) => acceptsConnections(url)));
+    return running.filter(Boolean).length >= quorumOf(running.length);
+  }
+
+  #observe(): Promise<ClusterView> {
+    return this.#context.connect().observe(this.#cluster.endpoints, this.#cluster.clusterId);
+  }
+
+  #files(): ConfigFiles {
+    const { layout } = this.#context.host;
+    return { config: readText(layout.configFile) ?? '', environment: readText(layout.environmentFile) ?? '' };
+  }
+
+  #writeKey({ backupKey }: SettingsChoice): void {
+    const { host, report } = this.#context;
+    if (backupKey === undefined || this.#installed.options['backup-key-file']) return;
+    ensureKey(host.layout.backupKey, () => Buffer.from(backupKey, 'base64'), host.serviceUser());
+    report.note(`The backup cannot be read without ${host.layout.backupKey}. A new invitation holds that key.`);
+  }
+
+  #write({ config, environment }: ConfigFiles): void {
+    const { host } = this.#context;
+    const { layout } = host;
+    const old = this.#files();
+    const dirOf = (text: string): string | undefined =>
+      backupDirOf({ options: configFile.parseOptions(layout.configFile, text) });
+    if (environment !== old.environment || dirOf(config) !== dirOf(old.config)) host.installService(dirOf(config));
+    if (environment !== old.environment) replaceFile(layout.environmentFile, environment, SECRET);
+    replaceFile(layout.configFile, config, PUBLIC);
+  }
+
+  #record(configuring: OperationRecord['configuring']): void {
+    const { layout } = this.#context.host;
+    writeRecord(layout, { ...readRecord(layout), configuring });
+  }
+}
