@@ -139,7 +139,7 @@ async function maintain(cluster: Cluster): Promise<void> {
 
   const pid = (): Promise<string> => q1.run('systemctl show -P MainPID quorate');
   const before = await pid();
-  await q1.run('echo "backup-keep: 30d" >>/etc/quorate/quorate.yaml');
+  for (const machine of machines) await machine.run('echo "backup-keep: 30d" >>/etc/quorate/quorate.yaml');
   expect((await follow(q1, 'upgrade')).match(/ ok +quorate \d/g)).toHaveLength(3);
   expect(await pid()).not.toBe(before);
 

@@ -58,8 +58,16 @@ function replaces(later: Branch, { clusterTag, lastWrite }: Branch): boolean {
 }
 
 /** Up to which revision `branch` has replaced that cluster. undefined unless it records that cluster as its origin. */
-export function replacedRevision({ origins }: Branch, clusterTag: string): number | undefined {
+function replacedRevision({ origins }: Branch, clusterTag: string): number | undefined {
   return origins.findLast((origin) => origin.clusterTag === clusterTag)?.lastRevision;
+}
+
+/** Whether a state of that cluster has writes that were unknown when `branch` was restored from it. */
+export function hasOutgrown(branch: Branch, clusterTag: string, revision: number): boolean {
+  // A restore may keep the cluster ID.
+  const isOwn =
+    branch.clusterTag === clusterTag && revision >= (branch.generations[0]?.snapshots[0]?.end.revision ?? 0);
+  return !isOwn && revision > (replacedRevision(branch, clusterTag) ?? Infinity);
 }
 
 /** For a cluster that is restored from `revision` of `source`, which is one of `generations`. */

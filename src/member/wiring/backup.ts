@@ -3,6 +3,7 @@ import { stat } from 'node:fs/promises';
 import type { Archive } from '#adapters/backup/archive.ts';
 import type { BackupCheck } from '#adapters/backup/backup-check.ts';
 import type { BackedUpMember } from '#adapters/backup/member-log.ts';
+import type { Origin } from '#adapters/backup/origin.ts';
 import type { BackupWriter } from '#adapters/backup/writer.ts';
 import { redactUrl } from '#core/base/redact-url.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
@@ -73,7 +74,7 @@ export async function openBackup(
     const writer = new Writer({
       settings: { ...backup, mergeMs: HOUR_MS, finishMs: finishBackupMs(config) },
       keyId: id,
-      origin: new DataDirectory(new NodeFileSystem(), config).read('origin'),
+      origin: readOrigin(config),
       archive: staleCheck === undefined ? archive : withCheckedListing(archive, staleCheck),
       member,
       clock,
@@ -100,6 +101,15 @@ export async function openBackup(
       return check;
     },
   };
+}
+
+function readOrigin(config: ServerConfig): Origin | undefined {
+  try {
+    return new DataDirectory(new NodeFileSystem(), config).read('origin');
+  } catch {
+    // The start has reported an unreadable marker. Without it, a recovery orders the branches by time.
+    return undefined;
+  }
 }
 
 /** The writer lists the backup before it writes, so a rejected listing keeps stale data out of the backup. */

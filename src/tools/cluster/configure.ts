@@ -135,7 +135,16 @@ class Configure {
     const invited = invitation === undefined ? {} : { ...invitation.settings, options: { 'backup-to': url } };
     const backupKey = current.backupKey ?? readBytes(layout.backupKey)?.toString('base64');
     const isNew = backupUrlOf(current) === undefined;
-    const settings = chooseSettings(this.#context, given, invited, current, isNew ? { backupKey } : {});
+    // A backup without stored variables, as with an instance role, must not get the shell's by an unrelated change.
+    const usesShell =
+      given.storesCredentials === true || (backupUrlOf(given) ?? backupUrlOf(current)) !== backupUrlOf(current);
+    const settings = chooseSettings(
+      this.#context,
+      usesShell ? given : { ...given, environment: {} },
+      invited,
+      current,
+      isNew ? { backupKey } : {},
+    );
     if (backupUrlOf(settings) === undefined) return settings;
     if (settings.backupKey === undefined) {
       if (isNew && needsNewKey(this.#others)) return { ...settings, backupKey: newBackupKey() };

@@ -15,6 +15,8 @@ export interface Given extends SettingsChoice {
   readonly extraNames?: readonly string[] | undefined;
   /** The settings name this backup-key-file, which does not exist. */
   readonly missingKeyFile?: string | undefined;
+  /** The settings have an empty backup-key-file. */
+  readonly removesKey?: boolean;
   /** The shell's variables replace the stored ones. */
   readonly storesCredentials?: boolean;
 }
@@ -34,6 +36,8 @@ export function chooseSettings(context: Context, given: Given, ...stored: readon
     if (choice.backupKey === undefined) throw new Error(`${problem}: copy it there, or give --backup-key-file`);
     report.warn(`${problem}, so the cluster's key is used`);
   }
+  if (given.removesKey === true && given.backupKey === undefined && choice.backupKey !== undefined)
+    throw new Error('a backup keeps its encryption: omit the empty backup-key-file');
   const shell = url?.startsWith('s3:') === true ? backupVariables(given.environment ?? {}) : {};
   if (given.storesCredentials === true && Object.keys(shell).length === 0)
     throw new Error('--store-credentials needs an S3 backup, and AWS_ variables in this shell');

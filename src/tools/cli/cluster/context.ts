@@ -140,6 +140,7 @@ export function givenSettings(args: Args): Given {
     extraNames: listOf(args, 'san').map(checkAddress),
     backupKey: backupKey?.toString('base64'),
     missingKeyFile: backupKey === undefined ? keyFile : undefined,
+    removesKey: named !== undefined && keyFile === undefined,
     storesCredentials: args['store-credentials'] === true,
     environment: process.env as Record<string, string>,
   };

@@ -3,7 +3,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '#core/base/thrown.ts';
-import { branchesOf, growthBetween, openBranches, replacedRevision } from '#adapters/backup/branches.ts';
+import { branchesOf, growthBetween, hasOutgrown, openBranches } from '#adapters/backup/branches.ts';
 import type { Branch, Growth } from '#adapters/backup/branches.ts';
 import type { Chain, Generation } from '#adapters/backup/catalog.ts';
 import { parseBackupKey } from '#adapters/backup/key.ts';
@@ -137,7 +137,7 @@ export class StoredSurvivors implements Survivors {
     const branches = openBranches(backup.generations);
     const stored = this.#backupCandidate(backup, branches);
     const continued = candidates.filter(({ clusterTag = '', revision = 0 }) =>
-      branches.some((branch) => revision > (replacedRevision(branch, clusterTag) ?? Infinity)),
+      branches.some((branch) => hasOutgrown(branch, clusterTag, revision)),
     );
     for (const { source } of continued)
       this.#report.warn(`${source} has writes that were unknown when a later generation was restored from its cluster`);

@@ -1,6 +1,6 @@
 /** The tree of histories, from object names. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { growthBetween, openBranches } from '#adapters/backup/branches.ts';
+import { growthBetween, hasOutgrown, openBranches } from '#adapters/backup/branches.ts';
 import { expired, readCatalog, type Generation } from '#adapters/backup/catalog.ts';
 import { indexText } from '#adapters/backup/names.ts';
 import { listBackup } from '#adapters/backup/read-chain.ts';
@@ -60,4 +60,9 @@ test("the writer stores its member's origin", async () => {
   member.lead();
   const list = (): Promise<Generation[]> => listBackup({ store, signal: new AbortController().signal });
   await vi.waitFor(async () => expect(await list()).toMatchObject([{ origins: [origin] }]), 20_000);
+});
+
+test('a directory of a restored cluster with the old ID has not outgrown its own origin', () => {
+  const [branch] = openBranches(catalog(point(2, 'a', 3, RAISED, 20), `${folder(2, 'a')}/origin-aaaa-5-10`));
+  expect([10, 11, RAISED + 1].map((revision) => hasOutgrown(branch!, 'aaaa', revision))).toEqual([false, true, false]);
 });

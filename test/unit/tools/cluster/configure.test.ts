@@ -1,5 +1,5 @@
 /** `configure`, against a cluster that the test describes. */
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { runConfigure } from '#tools/cli/cluster/configure.ts';
 import { acceptsConnections } from '#tools/cluster/preflight.ts';
 import { backupKeyIdOf } from '#tools/cluster/settings.ts';
@@ -94,4 +94,14 @@ test("the first machine creates the backup's key, and a later one needs the same
   expect((await invited('abcd')).lines).toContain('q3 still differs in backup-to.');
   expect(btoa(folder.read('pki/backup.key'))).toBe(backupKey);
   expect(folder.read('quorate.yaml')).toContain('backup-key-file:');
+  await expect(runConfigure(context, { set: 'backup-key-file=null' })).rejects.toThrow('keeps its encryption');
+});
+
+test("an unrelated change does not store the shell's credentials", async () => {
+  const cluster = new DescribedCluster().install();
+  cluster.setup('q2', { 'backup-to': 's3://b' }).writeConfiguration([]);
+  vi.stubEnv('AWS_ACCESS_KEY_ID', 'personal');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await runConfigure(cluster.context, SET);
+  expect(() => cluster.folder.read('backup.env')).toThrow('ENOENT');
 });
