@@ -31,7 +31,7 @@ export class TimedLoss {
 
   /** Whether a cluster that does not serve is within the documented limits. */
   get mayAwaitOperator(): boolean {
-    return this.#mayWait?.isImpaired === true;
+    return this.#mayWait?.isImpaired === true && this.#world.roster.isMember(this.#mayWait.name);
   }
 
   arm(fault: TimedLossFault): void {
