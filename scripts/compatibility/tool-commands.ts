@@ -22,10 +22,10 @@ export interface ToolCommand {
   readonly until?: string;
 }
 
-const ALONE = 'api/etcdctl.test.ts';
-const CLUSTER = 'cluster/etcdctl-cluster.test.ts';
+const ALONE = 'api/etcdctl.long.test.ts';
+const CLUSTER = 'cluster/etcdctl-cluster.long.test.ts';
 const RESTORE = {
-  file: 'commands/snapshot-restore.test.ts',
+  file: 'commands/snapshot-restore.long.test.ts',
   title: 'a snapshot restored by etcdutl starts a real etcd',
 };
 
@@ -118,5 +118,5 @@ export const ETCD_SUBCOMMANDS: readonly ToolCommand[] = ['gateway', 'grpc-proxy'
   command,
   status: 'not offered',
   note: "Run etcd's binary for this; it works in front of quorate.",
-  test: { file: 'network/proxies.test.ts', title: `etcd's ${command}` },
+  test: { file: 'network/proxies.long.test.ts', title: `etcd's ${command}` },
 }));

@@ -1,6 +1,6 @@
 /**
  * Checks the command blocks in docs. Each block is either run verbatim by the test that knows its step
- * (migration.test.ts, operations.test.ts), or states a prerequisite that tests lack. All blocks must use existing
+ * (migration.long.test.ts, operations.long.test.ts), or states a prerequisite that tests lack. All blocks must use existing
  * flags.
  */
 import { readdirSync, readFileSync } from 'node:fs';

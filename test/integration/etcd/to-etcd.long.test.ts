@@ -1,4 +1,4 @@
-/** `quorate to-etcd` on the directory of a single member. upgrade.test.ts covers the members of a running cluster. */
+/** `quorate to-etcd` on the directory of a single member. upgrade.long.test.ts covers the members of a running cluster. */
 import { execFileSync } from 'node:child_process';
 import {
   appendFileSync,

@@ -8,7 +8,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
-import { freePort } from '../../support/free-port.ts';
+import { freePort, freePorts } from '../../support/free-port.ts';
 import { lacks, need } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 
@@ -102,7 +102,7 @@ describe.skipIf(lacks(CHILD_LIST))('SIGUSR1', { timeout: 60_000 }, () => {
   });
 
   test('is ignored by every process of npm run cluster', async () => {
-    const command = [NODE, join(REPO, 'scripts/cluster.mjs'), '--members=1', `--base-port=${await freePortPair()}`];
+    const command = [NODE, join(REPO, 'scripts/cluster.mjs'), '--members=1', `--base-port=${await freePorts(2)}`];
     await expectSignalIgnored(await start(command, 'ready after'));
   });
 
@@ -133,11 +133,3 @@ describe.skipIf(lacks(CHILD_LIST))('SIGUSR1', { timeout: 60_000 }, () => {
     await expect.poll(() => run.child.exitCode, { timeout: 20_000 }).toBe(0);
   });
 });
-
-/** The cluster script takes a client port and the port after it. */
-async function freePortPair(): Promise<number> {
-  for (;;) {
-    const port = await freePort();
-    if (!(await isListening(port + 1))) return port;
-  }
-}

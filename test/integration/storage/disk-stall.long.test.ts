@@ -273,7 +273,7 @@ async function expectStalled(expect: ExpectStatic, member: ClusterMember, writes
   await expect(client.range({ key: 'k', serializable: true })).rejects.toMatchObject(STALLED);
   expect((await client.status()).errors).toContain(STALLED.message);
   expect(server.logTail(Infinity)).toContain('disk stalled');
-  // usage.test.ts checks the rules for prefixes. The backup's metrics exist only with --backup-to.
+  // usage.long.test.ts checks the rules for prefixes. The backup's metrics exist only with --backup-to.
   const expressions = [
     ...readFileSync(RULES, 'utf8').matchAll(/expr: (?!\||quorate_prefix|.*quorate_backup)(.+)/g),
   ].map(([, text]) => text ?? '');
