@@ -257,7 +257,10 @@ describe('Progress', () => {
     expect(progress.stepBack(9, 3)).toBe(true);
     expect(progress.next).toBe(4);
     progress.update(3);
-    expect(progress.stepBack(3, 0)).toBe(true);
+    // The same probe would only be rejected again.
+    expect(progress.stepBack(3, 0)).toBe(false);
+    progress.next = 7;
+    expect(progress.stepBack(6, 0)).toBe(true);
     expect(progress.next).toBe(4);
     progress.becomeReplicate();
     expect(progress.stepBack(3, 0)).toBe(false);
