@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { etcdToolPath } from '../support/real-etcd.ts';
-import { freePort } from '../support/free-port.ts';
+import { freePort, freePorts } from '../support/free-port.ts';
 import { documentedExamples } from './documented-examples.ts';
 import { IS_FULL_LENGTH } from '../support/test-length.ts';
 
@@ -179,7 +179,7 @@ async function serves(command: readonly string[], dir: string, env: NodeJS.Proce
 /** Starts the member with the command that `init` prints. `--dir` keeps `init` away from /etc and systemd, also as root. */
 async function expectInitWorks(program: string, dir: string, env: NodeJS.ProcessEnv): Promise<void> {
   const folder = join(dir, 'cluster');
-  const port = await freePort();
+  const port = await freePorts(3);
   const init = ['init', `--dir=${folder}`, '--name=q1', '--address=127.0.0.1', `--port=${port}`];
   const { stderr } = await run(program, init, dir, env);
   const start = /Start the member, unless it runs: (.+)/.exec(stderr)?.[1] ?? expect.fail(stderr);

@@ -2,10 +2,11 @@ import { existsSync, globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { PARTS } from '../../scripts/release-check/parts.ts';
-import { chosenSuites, SUITES } from '../suites.ts';
+import { chosenSuites, type Suite, SUITES } from '../suites.ts';
 
 const cwd = join(import.meta.dirname, '../..');
 const read = (path: string): string => readFileSync(join(cwd, path), 'utf8');
+const filesOf = ({ include, exclude = [] }: Suite): string[] => globSync(include, { cwd, exclude });
 const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> };
 
 /** The value that an npm script, or a shell script that it calls, gives to TEST_SUITE. */
@@ -18,9 +19,7 @@ function suiteOf(script: string): string | undefined {
 /** The test files that no suite of these npm scripts includes. */
 function omittedBy(names: readonly string[]): string[] {
   const suites = names.flatMap((name) => suiteOf(name) ?? []).flatMap((suite) => chosenSuites(suite, false));
-  const files = suites.flatMap((name) =>
-    globSync(SUITES[name]!.include, { cwd, exclude: SUITES[name]!.exclude ?? [] }),
-  );
+  const files = suites.flatMap((name) => filesOf(SUITES[name]!));
   return globSync('{bench,scripts,src,test}/**/*.{test,spec}.*', { cwd }).filter((file) => !files.includes(file));
 }
 
@@ -43,4 +42,9 @@ test('only sweeps take samples, because the long suite completes no other file',
     /^import .*(sampleSize|sampleOf|SWEEP_STRIDE).*test-length/m.test(read(file)),
   );
   expect(sampling).toEqual(files.filter((file) => file.endsWith('.sweep.test.ts')));
+});
+
+test('no file that shares its process mocks a module, which an earlier file may have loaded', () => {
+  const shared = Object.values(SUITES).filter(({ isolate }) => isolate === false);
+  expect(shared.flatMap(filesOf).filter((file) => /^vi\.mock\(/m.test(read(file)))).toEqual([]);
 });
