@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Link } from '../../../bench/servers/link.ts';
 import { freePort } from '../../support/free-port.ts';
-import { lacks, LINUX } from '../../support/needs.ts';
+import { lacks, LINUX, program } from '../../support/needs.ts';
 
 const ROUND_TRIP_MS = 10;
 
-describe.skipIf(lacks(LINUX))("the benchmark's link", () => {
+describe.skipIf(lacks(LINUX, program('cc')))("the benchmark's link", () => {
   const echo = createServer((socket) => socket.on('error', () => {}).pipe(socket));
   let [toEcho, toNothing, dir] = [0, 0, ''];
   let link: Link | undefined;
