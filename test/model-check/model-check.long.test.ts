@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { PLANTED_BUGS } from './planted-bugs.ts';
 import { SCOPES } from './scopes.ts';
+import { IS_FULL_LENGTH } from '../support/test-length.ts';
 
 const TIMEOUT = { timeout: 900_000 };
 
@@ -15,9 +16,9 @@ function modelCheck(...args: string[]): Promise<{ readonly hasFailed: boolean; r
   });
 }
 
-test('every quick scope is exhausted without a violation', TIMEOUT, async () => {
-  const { hasFailed, output } = await modelCheck('--quick');
-  for (const { name } of SCOPES.filter(({ isSlow }) => isSlow !== true))
+test('the scopes are exhausted without a violation', TIMEOUT, async () => {
+  const { hasFailed, output } = await modelCheck(...(IS_FULL_LENGTH ? [] : ['--quick']));
+  for (const { name } of SCOPES.filter(({ isSlow }) => IS_FULL_LENGTH || isSlow !== true))
     expect(output).toContain(`${name}: exhausted;`);
   expect(hasFailed).toBe(false);
 });
