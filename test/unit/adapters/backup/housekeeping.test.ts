@@ -12,7 +12,6 @@ import { MemoryStore } from './memory-store.ts';
 import { History, restorableTo, TestMember, type TestMemberOptions } from './test-member.ts';
 
 const HOUR_MS = 3600 * 1000;
-const WAIT_MS = 5000;
 const RECOVERED = 'the backup is written again';
 
 function recorder(): { lines: string[]; logger: Logger } {
@@ -48,7 +47,7 @@ async function write(
     member.apply();
     return isDone();
   };
-  await until(what, step, WAIT_MS);
+  await until(what, step);
 }
 
 /** Writes several snapshots and the log between them, and then stops the member. */
@@ -63,7 +62,7 @@ test('writing to a full destination resumes once old objects have expired', asyn
   await writeSnapshots(history, store);
   store.bytesMax = store.bytes;
   const member = startLeader(history, store, { settings: { snapshotMs: HOUR_MS, keepMs: 0 } });
-  await until('the last entry in the backup', async () => (await restorableTo(store)) === history.last, WAIT_MS);
+  await until('the last entry in the backup', async () => (await restorableTo(store)) === history.last);
   expect(await snapshotsOf(store)).toEqual([1]);
   await member.writer.stop();
 });
@@ -75,7 +74,7 @@ test('old objects still expire while snapshots fail, and recovery is logged only
   const member = startLeader(history, store, { settings: { snapshotMs: 50, keepMs: 0 }, logger });
   await write('failures', history, member, () => member.writer.totals.failures >= 5);
   expect(lines).not.toContain(RECOVERED);
-  await until('the deletion of old objects', async () => (await snapshotsOf(store)).join() === '1', WAIT_MS);
+  await until('the deletion of old objects', async () => (await snapshotsOf(store)).join() === '1');
   store.refused = undefined;
   await write('recovery', history, member, () => lines.includes(RECOVERED));
   expect(lines.filter((line) => line.startsWith('cannot write'))).toHaveLength(1);
@@ -90,25 +89,38 @@ test("a cluster that starts empty keeps the previous cluster's backup, even with
   const member = startLeader(empty, store, { settings: { snapshotMs: 50, keepMs: HOUR_MS, keepSnapshots: 1 } });
   await write('snapshots', empty, member, () => member.writer.totals.snapshots >= 3);
   // The first snapshot is kept until it is old enough to replace the earlier generation.
-  await until('two snapshots', async () => (await snapshotsOf(store))[1] === 2, WAIT_MS);
+  await until('two snapshots', async () => (await snapshotsOf(store))[1] === 2);
   expect(await snapshotsOf(store)).toEqual([before, 2]);
   await member.writer.stop();
 });
 
 test.each(['/snapshot-', '/log-', ''])('a new snapshot is written if objects matching "%s" disappear', async (part) => {
-  const [store, history, { lines, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
-  const member = startLeader(history, store, { settings: { snapshotMs: HOUR_MS, keepMs: HOUR_MS }, logger });
-  const { writer } = member;
-  await until('a snapshot', () => Promise.resolve(writer.totals.snapshots === 1), WAIT_MS);
-  await write('a log', history, member, async () => (await list(store)).some(({ logs }) => logs.length > 0));
-  await until('the backup to catch up', () => Promise.resolve(writer.behindSeconds === 0), WAIT_MS);
-  store.removeAll(part);
-  await until('another snapshot', () => Promise.resolve(writer.totals.snapshots === 2), WAIT_MS);
-  await write('more', history, member, () => true);
-  await until('the last entry in the backup', async () => (await restorableTo(store)) === history.last, WAIT_MS);
-  expect(lines.filter((line) => line.includes('objects of the backup are missing'))).toHaveLength(1);
+  const rig = new ClockRig(HOUR_MS / 8);
+  const { writer } = rig.lead({ offsetMs: 0 });
+  await rig.write(HOUR_MS / 2);
+  expect(writer.totals.snapshots).toBe(1);
+  rig.store.removeAll(part);
+  await rig.idle(2 * HOUR_MS);
   expect(writer.totals.snapshots).toBe(2);
-  await writer.stop();
+  await rig.write(2 * HOUR_MS);
+  expect(await restorableTo(rig.store)).toBe(rig.history.last);
+  expect(rig.lines.filter((line) => line.includes('objects of the backup are missing'))).toHaveLength(1);
+  expect(writer.totals.snapshots).toBe(2);
+});
+
+test('log objects that disappear after a merge has read them need no new snapshot', async () => {
+  const rig = new ClockRig(HOUR_MS / 8);
+  const { writer } = rig.lead({ offsetMs: 0 });
+  await rig.write(HOUR_MS / 2);
+  const { objects } = rig.store;
+  let merges = 0;
+  objects.set = (name, content) => {
+    if (name.includes('/log-') && ++merges === 1) rig.store.removeAll('/log-');
+    return Map.prototype.set.call(objects, name, content);
+  };
+  await rig.idle(4 * HOUR_MS);
+  expect([merges, writer.totals.snapshots]).toEqual([1, 1]);
+  expect(rig.restore({}).index).toBe(rig.history.last);
 });
 
 test.each([
@@ -118,11 +130,11 @@ test.each([
   const [store, history, { lines, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
   const settings = { snapshotMs: HOUR_MS, keepMs: HOUR_MS };
   const first = startLeader(history, store, { settings: { ...settings, mergeMs: 1000 * HOUR_MS } });
-  await until('a snapshot', () => Promise.resolve(first.writer.totals.snapshots === 1), WAIT_MS);
+  await until('a snapshot', () => Promise.resolve(first.writer.totals.snapshots === 1));
   for (let i = 0; i < count; i++) {
     history.commit();
     first.apply();
-    await until('a log object', async () => (await restorableTo(store)) === history.last, WAIT_MS);
+    await until('a log object', async () => (await restorableTo(store)) === history.last);
   }
   await first.writer.stop();
   const name = (await list(store))[0]?.logs[Math.floor(count / 2)]?.name as string;
@@ -133,7 +145,7 @@ test.each([
   clock.wallMs = () => Date.now() + 2000 * HOUR_MS;
   const later = { snapshotMs: Infinity, keepMs: Infinity, mergeMs: 1000 * HOUR_MS };
   const { writer } = startLeader(history, store, { settings: later, clock, logger });
-  await until('another snapshot', () => Promise.resolve(writer.totals.snapshots === 1), WAIT_MS);
+  await until('another snapshot', () => Promise.resolve(writer.totals.snapshots === 1));
   await writer.stop();
   expect(writer.totals).toMatchObject({ damagedObjects: 1, failures: 0, snapshots: 1 });
   expect(lines).toContain('a log object of the backup is damaged: writing a new snapshot');
@@ -219,7 +231,7 @@ test('log objects are kept if the store damages the merged object', async () => 
   const clock = new NodeClock();
   clock.wallMs = () => Date.now() + 2000 * HOUR_MS;
   const { writer } = startLeader(history, store, { settings, clock });
-  await until('the failed merge', () => Promise.resolve(isMerged && writer.totals.failures > 0), WAIT_MS);
+  await until('the failed merge', () => Promise.resolve(isMerged && writer.totals.failures > 0));
   await writer.stop();
   expect((await list(store))[0]?.logs.slice(0, parts.length)).toEqual(parts);
 });
