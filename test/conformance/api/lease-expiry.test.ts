@@ -69,7 +69,8 @@ describeTargets('lease expiry', (target) => {
     watch.cancel();
   });
 
-  it.concurrent('deletes the keys of 300 leases that expire together', async ({ expect }) => {
+  // Alone, because its burst would delay the other tests' set-up beyond their TTL.
+  it('deletes the keys of 300 leases that expire together', async ({ expect }) => {
     const { client } = target();
     const prefix = target().prefix();
     const count = 300;
