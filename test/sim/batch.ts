@@ -63,11 +63,11 @@ export async function runBatch(
   return { runs, failures, marks: [...marks.counts], events, virtualMs };
 }
 
-/** Like runBatch, in `jobs` processes. `onRuns` receives the number of finished runs. */
+/** Like runBatch, in `jobs` processes. `onRuns` receives the number of finished runs, and their failures. */
 export async function runInParallel(
   order: BatchOrder,
   jobs: number,
-  onRuns: (runs: number) => void = () => {},
+  onRuns: (runs: number, failures: readonly BatchFailure[]) => void = () => {},
 ): Promise<BatchResult> {
   let next = order.from;
   let result = NOTHING;
@@ -81,7 +81,7 @@ export async function runInParallel(
   };
   const done = (part: BatchResult): void => {
     result = sum(result, part);
-    onRuns(result.runs);
+    onRuns(result.runs, result.failures);
   };
   await Promise.all(Array.from({ length: jobs }, () => work(takeOrder, done)));
   return { ...result, failures: result.failures.toSorted((a, b) => a.seed - b.seed) };

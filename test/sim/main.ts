@@ -60,10 +60,11 @@ async function one(plan: Plan, name: string): Promise<void> {
 async function many(first: number, count: number, jobs: number): Promise<void> {
   const began = Date.now();
   let reported = began;
-  const logProgress = (done: number): void => {
+  const logProgress = (done: number, failures: readonly BatchFailure[] = []): void => {
     if (Date.now() - reported < REPORT_EVERY_MS) return;
     reported = Date.now();
-    console.log(`${done} runs, ${(done / ((reported - began) / 1000)).toFixed(0)} per second`);
+    const failed = failures.length > 0 ? `; failed: ${failures.map(({ seed }) => seed).join(' ')}` : '';
+    console.log(`${done} runs, ${(done / ((reported - began) / 1000)).toFixed(0)} per second${failed}`);
   };
   const order = { from: first, count, failuresMax: values['keep-going'] ? Infinity : 1 };
   const result =
