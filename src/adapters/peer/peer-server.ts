@@ -83,11 +83,13 @@ export class PeerServer {
     }
   }
 
-  /** Stops accepting connections, and destroys the remaining ones after `lingerMs`. */
+  /** Stops accepting connections. Closes each once it has no pending request, and at the latest after `lingerMs`. */
   async close(lingerMs: number): Promise<void> {
     this.#isClosing = true;
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));
     this.#http.closeIdleConnections();
+    // For Node, a connection is idle only after its first response.
+    for (const socket of this.#idle) socket.destroy();
     const cancel = this.#options.clock.after(lingerMs, () => {
       for (const socket of this.#sockets) socket.destroy();
     });
@@ -160,6 +162,9 @@ export class PeerServer {
     const { socket } = request;
     if (socket.destroyed) return;
     this.#idle.delete(socket);
+    response.once('finish', () => {
+      if (this.#isClosing) socket.destroySoon();
+    });
     const before = this.#requests.enter(socket, new Promise((resolve) => response.on('close', resolve)));
     if (before === false) {
       socket.destroy();

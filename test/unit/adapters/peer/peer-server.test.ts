@@ -1,8 +1,12 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { AssertionError } from '#core/base/assert.ts';
 import { PeerServer } from '#adapters/peer/peer-server.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { silentLogger } from '#core/ports/logger.ts';
+import { NEVER_MS } from './support/node.ts';
 
 describe('an exception in a peer route', () => {
   const unhandled: unknown[] = [];
@@ -55,4 +59,25 @@ describe('an exception in a peer route', () => {
     expect(await responseTo(broken)).toContain('500');
     expect(unhandled).toEqual([broken]);
   });
+});
+
+test('close() completes a pending response, and then waits neither for its connection nor for a silent one', async () => {
+  const urls = ['http://127.0.0.1:0'];
+  const server = new PeerServer({ urls, tls: undefined, clock: new NodeClock(), logger: silentLogger });
+  await server.listen();
+  const closed = Promise.withResolvers<void>();
+  server.serve([
+    async (_path, _request, response) => {
+      closed.resolve(server.close(NEVER_MS));
+      await new Promise((resolve) => setImmediate(resolve));
+      response.end('late');
+      return true;
+    },
+  ]);
+  const silent = connect(server.ports[0]!, '127.0.0.1');
+  await once(silent, 'connect');
+  const pending = connect(server.ports[0]!, '127.0.0.1');
+  pending.write('GET /raft/probing HTTP/1.1\r\nHost: peer\r\n\r\n');
+  expect(await Promise.all([text(silent), text(pending)])).toEqual(['', expect.stringMatching(/late$/)]);
+  await closed.promise;
 });
