@@ -16,6 +16,7 @@ import { chooseMachine } from '#tools/cluster/machine.ts';
 import { checkInbound, checkPorts } from '#tools/cluster/preflight.ts';
 import { environmentText, mergeSettings, parseEnvironment } from '#tools/cluster/settings.ts';
 import { MEMBER_UNIT, memberDropIn } from '#tools/cluster/units.ts';
+import { freePorts } from '../../../support/free-port.ts';
 import { lacks, LINUX } from '../../../support/needs.ts';
 import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
 
@@ -105,14 +106,15 @@ test.for(['rsa', 'ed25519'] as const)(
 );
 
 test.skipIf(lacks(LINUX))('a busy port and a voter that never connects are named', async () => {
-  const machine = chooseMachine([{ name: 'q2', address: '127.0.77.2', port: 9874 }], []);
+  const port = await freePorts(3);
+  const machine = chooseMachine([{ name: 'q2', address: '127.0.77.2', port }], []);
   const context = { host: folderHost('', [], SILENT), report: SILENT, timeoutMs: 1, connect: () => expect.fail() };
   const key = newKey();
   const ca = (await Authority.create('ca', key)).certificate.toString();
   const voter = { id: '1', name: 'q1', peerUrls: [], clientUrls: [], isLearner: false };
   const inbound = checkInbound(context, machine, { ca, cert: ca, key }, [voter]).catch(String);
-  await expect(checkPorts(context, machine)).rejects.toThrow('port 9875 (EADDRINUSE)');
-  expect(await inbound).toContain('q1 cannot reach https://127.0.77.2:9875');
+  await expect(checkPorts(context, machine)).rejects.toThrow(`port ${port + 1} (EADDRINUSE)`);
+  expect(await inbound).toContain(`q1 cannot reach https://127.0.77.2:${port + 1}`);
 });
 
 describe.skipIf(lacks(LINUX))('a machine after init', () => {
@@ -120,7 +122,9 @@ describe.skipIf(lacks(LINUX))('a machine after init', () => {
     const dir = mkdtempSync(join(tmpdir(), 'quorate-init-'));
     onTestFinished(() => rmSync(dir, { recursive: true }));
     const run = (...words: string[]): Promise<CommandResult> => runQuorate(...words, '--dir', dir);
-    expect(await run('init', '--name', 'q1', '--address', '127.0.77.1', '--port', '9871')).toMatchObject({
+    expect(
+      await run('init', '--name', 'q1', '--address', '127.0.77.1', '--port', `${await freePorts(3)}`),
+    ).toMatchObject({
       exitCode: 0,
     });
     return { dir, run };

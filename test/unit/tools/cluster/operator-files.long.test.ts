@@ -13,6 +13,7 @@ import { parseInvitation, saveInvitation } from '#tools/cluster/invitation.ts';
 import { chooseMachine } from '#tools/cluster/machine.ts';
 import { checkInbound } from '#tools/cluster/preflight.ts';
 import { systemdHost } from '#tools/cluster/systemd-host.ts';
+import { freePorts } from '../../../support/free-port.ts';
 import { lacks, LINUX, program } from '../../../support/needs.ts';
 import { Folder } from './folder.ts';
 
@@ -23,7 +24,7 @@ vi.mock('#tools/cluster/preflight.ts', async (original) => ({
 }));
 
 const SILENT = { say: () => {}, note: () => {}, warn: () => {} };
-const INIT = ['init', '--name', 'q1', '--address', '127.0.0.1', '--port', '9861'];
+const INIT = ['init', '--name', 'q1', '--address', '127.0.0.1', '--port', `${await freePorts(3)}`];
 const SERVER = { commonName: 'q1', hosts: ['lb.example', '127.0.0.1'], usages: ['server', 'client'] } as const;
 const ENCODINGS = {
   'UTF-8 with a byte-order mark': (text: string) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`),
@@ -141,7 +142,8 @@ test.skipIf(lacks(LINUX, program('openssl')))(
     const args = ['req', '-x509', '-subj', '/CN=intermediate', '-key', folder.write('ca.key', caKey), ...signed];
     const ca = execFileSync('openssl', args, { encoding: 'utf8' });
     const credentials = { ca, cert: await new Authority(ca, caKey).issue(SERVER, key), key };
-    const machine = chooseMachine([{ name: 'q2', address: '127.0.0.1', port: 9864 }], []);
+    const port = await freePorts(3);
+    const machine = chooseMachine([{ name: 'q2', address: '127.0.0.1', port }], []);
     const context = {
       host: folderHost('', [], SILENT),
       report: SILENT,
@@ -151,7 +153,7 @@ test.skipIf(lacks(LINUX, program('openssl')))(
     const options = { ...credentials, allowPartialTrustChain: true, headers: { 'x-server-from': '1' } };
     const dialing = setInterval(
       () =>
-        request('https://127.0.0.1:9865', options)
+        request(`https://127.0.0.1:${port + 1}`, options)
           .on('error', () => {})
           .end(),
       200,
