@@ -304,3 +304,17 @@ describe('a follower restarted on an older copy of its disk detects the rollback
     await expectRecoveryFromRollback(cluster.members[1] as ClusterMember, leader);
   });
 });
+
+test.each(['NOSPACE', 'CORRUPT'])('a wiped member completes its rejoin under a %s alarm', async (alarm) => {
+  await put(await start(['quorate', 'quorate', 'quorate']), 'old');
+  const [wiped, other] = (await cluster.followers()) as [ClusterMember, ClusterMember];
+  const { header } = await other.client.range({ key: 'k' });
+  const request = { action: 'ACTIVATE', alarm, memberID: header.member_id };
+  await other.client.unary('etcdserverpb.Maintenance', 'Alarm', request);
+  await expect(other.client.put({ key: 'k', value: 'new' })).rejects.toThrow(/space exceeded|corrupt/);
+  await wiped.server.kill();
+  wipe(wiped);
+  // An alarm fails the health check for which a restart waits.
+  wiped.server.restart(joiningFlags()).catch(() => {});
+  await expectLogged(wiped, 'this member votes again');
+});

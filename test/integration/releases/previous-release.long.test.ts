@@ -14,6 +14,7 @@ import { PREVIOUS, releasedQuorate, releaseCommit } from '../../support/released
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { Command } from '../../support/server-process.ts';
 import { type ClusterMember, TestCluster, Writer } from '../../support/test-cluster.ts';
+import { IS_FULL_LENGTH } from '../../support/test-length.ts';
 import { BackupDestination } from '../backup/backup-destination.ts';
 
 vi.setConfig({ testTimeout: 180_000 });
@@ -117,14 +118,17 @@ function expectWalRecovery(cluster: TestCluster, first: Command, second: Command
   });
 }
 
-describe.skipIf(given === undefined && lacks(releaseCommit(PREVIOUS)))('three members of the previous release', () => {
+const releases = IS_FULL_LENGTH && given === undefined ? ([PREVIOUS, '0.3.0'] as const) : [PREVIOUS];
+const lacksReleases = given === undefined && lacks(...releases.map(releaseCommit));
+
+describe.skipIf(lacksReleases).each(releases)('three members of release %s', (release) => {
   let previous: Command;
   let cluster: TestCluster;
   let backup: BackupDestination;
 
   // The cluster is a restored one, so that no WAL can rebuild a database.
   beforeAll(async () => {
-    previous = given === undefined ? await releasedQuorate(PREVIOUS) : { kind: 'quorate', file: given, args: [] };
+    previous = given === undefined ? await releasedQuorate(release) : { kind: 'quorate', file: given, args: [] };
     backup = await BackupDestination.make();
     const source = await startQuorate({ flags: [`--backup-to=${backup.url}`, '--backup-interval=100ms'] }, previous);
     const client = new RawClient(source.endpoint);
