@@ -570,6 +570,8 @@ export class SimProcess {
   #mayFailToJoin(error: string): boolean {
     if (this.#member !== undefined || !this.node.joins) return false;
     this.#host.marks.hit('joinRepeated');
+    // The removal of its only peer was committed after it lost its disk. The scenario decides whether it may wait.
+    if (this.node.isImpaired && error.endsWith('names no other member')) return true;
     return /^cannot fetch cluster info|^error validating peerURLs/.test(error);
   }
 
