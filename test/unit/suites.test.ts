@@ -48,3 +48,8 @@ test('no file that shares its process mocks a module, which an earlier file may 
   const shared = Object.values(SUITES).filter(({ isolate }) => isolate === false);
   expect(shared.flatMap(filesOf).filter((file) => /^vi\.mock\(/m.test(read(file)))).toEqual([]);
 });
+
+test('the hosted workflow runs every part of CI', () => {
+  const parts = /^PARTS=\((.+)\)$/m.exec(read('.ci/run'))![1]!.split(' ');
+  expect(read('.github/workflows/ci.yaml')).toContain(`part: [${parts.join(', ')}]`);
+});
