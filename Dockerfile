@@ -23,7 +23,9 @@ RUN --mount=type=secret,id=npmrc,target=/root/.npmrc --mount=type=secret,id=ca \
     npm ci --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error
 COPY src src
 COPY scripts scripts
-RUN node scripts/build.ts && node scripts/docker/root-fs.ts /rootfs && mkdir /empty
+COPY LICENSE ./
+# The image gets the lock file's Node, whose hash npm has checked. The code cache must come from the same one.
+RUN node_modules/.bin/node scripts/build.ts && node_modules/.bin/node scripts/docker/root-fs.ts /rootfs && mkdir /empty
 
 # Only the runtime files: Node, its libraries, the bundle and LMDB. There is no shell and no package manager.
 FROM scratch AS quorate

@@ -9,6 +9,10 @@
  * - quorate.<group>-<hash>.cjs: rarely needed packages, loaded on demand
  * - quorate.<worker>-<hash>.js: the entry points of worker threads; src/adapters/platform/bundle-parts.ts loads these and the packages
  * - quorate.file-lock.<machine>.node: the native addon for file locks (src/adapters/platform/file-lock.ts)
+ * - <script>.map: the source map of each script with a hash in its name (src/adapters/platform/source-stack.ts)
+ * - quorate.cdx.json, quorate.licences.txt: the SBOM, and the licences of its components
+ *
+ * With --reproducible, the code cache is smaller, and the same in every build.
  */
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -16,9 +20,10 @@ import { createHash } from 'node:crypto';
 import { basename, dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { build, type BuildOptions } from 'esbuild';
-import { licencesOf } from './build/licences.ts';
+import { licencesOf, packageDirs } from './build/licences.ts';
 import { launcherScript } from './build/launcher.ts';
 import { builtInModules, latePackages, packageGroups } from './build/plugins.ts';
+import { packageComponents, writeSbom } from './build/sbom.ts';
 import { embeddedUiAssets } from './ui-assets.ts';
 import nodeEnvironment from './node-environment.json' with { type: 'json' };
 import nodeOptions from './node-options.json' with { type: 'json' };
@@ -34,7 +39,7 @@ const WORKERS = [
 ];
 
 const root = join(import.meta.dirname, '..');
-const { values } = parseArgs({ options: { outfile: { type: 'string' } } });
+const { values } = parseArgs({ options: { outfile: { type: 'string' }, reproducible: { type: 'boolean' } } });
 
 const outfile = resolve(values.outfile ?? join(root, 'dist', 'quorate.mjs'));
 const outdir = dirname(outfile);
@@ -55,44 +60,42 @@ const shared = {
   logLevel: 'warning',
 } as const satisfies BuildOptions;
 
-/** All input files of the bundle. uPlot is part of the dashboard, which is built separately. */
-const inputs = new Set(['node_modules/uplot/package.json']);
+/** All input files of the bundle. The dashboard with uPlot is built separately, and the file-lock addon is copied. */
+const inputs = new Set(['node_modules/uplot/package.json', 'node_modules/fs-native-extensions/package.json']);
 
 mkdirSync(outdir, { recursive: true });
 removeOld();
 /** The file of each part that is loaded on demand, by the part's name. */
 const partFiles: Record<string, string> = {};
 for (const group of packageGroups(root)) {
-  partFiles[group.name] = writeNamed(group.name, 'cjs', await bundled({ ...group.options, minifyIdentifiers: true }));
+  partFiles[group.name] = await writePart(group.name, 'cjs', { ...group.options, minifyIdentifiers: true });
 }
 for (const worker of WORKERS) {
   const part = basename(worker, '.ts');
-  const text = await bundled({
+  partFiles[part] = await writePart(part, 'js', {
     entryPoints: [source(worker)],
     plugins: [builtInModules, latePackages(root)],
     define: { 'import.meta.url': 'quorateUrl' },
+    // The form in which src/adapters/platform/bundle-parts.ts calls it.
+    banner: { js: "(async function(require,quorateUrl,quorateParts){'use strict';" },
+    footer: { js: '})' },
   });
-  // The form in which src/adapters/platform/bundle-parts.ts calls it.
-  partFiles[part] = writeNamed(part, 'js', `(async function(require,quorateUrl,quorateParts){'use strict';${text}})`);
 }
-const script = await bundled({
+const program = await writePart('program', 'js', {
   entryPoints: [source('entry/program.ts')],
   plugins: [embeddedUiAssets, builtInModules, latePackages(root)],
   define: { 'import.meta.url': 'quorateUrl', PART_FILES: JSON.stringify(partFiles) },
+  // The form in which src/entry/load-program.ts calls it.
+  banner: { js: '(async function(require,quorateUrl,quorateProgram){const quorateParts={};' },
+  footer: { js: '})' },
 });
-// The form in which src/entry/load-program.ts calls it.
-const program = writeNamed(
-  'program',
-  'js',
-  `(async function(require,quorateUrl,quorateProgram){const quorateParts={};${script}})`,
-);
 const assignments = Object.entries(nodeEnvironment).map(([variable, value]) => `${variable}=${value}`);
 const launcher = await bundled({
   entryPoints: [source('entry/launch.ts')],
   define: { PROGRAM_FILE: JSON.stringify(program) },
   banner: { js: `#!/usr/bin/env -S ${[...assignments, 'node', ...nodeOptions].join(' ')}` },
 });
-writeFileSync(outfile, launcher, { mode: 0o755 });
+writeFileSync(outfile, launcher.text, { mode: 0o755 });
 copyFileLocks();
 const library = await bundled({
   entryPoints: [source('package.ts')],
@@ -104,30 +107,40 @@ const library = await bundled({
   },
   banner: { js: "const quorateUrl = require('node:url').pathToFileURL(__filename).href;" },
 });
-writeFileSync(join(outdir, `${name}.library.cjs`), library);
+writeFileSync(join(outdir, `${name}.library.cjs`), library.text);
 copyFileSync(source('public-api.ts'), join(outdir, `${name}.library.d.cts`));
-writeFileSync(join(outdir, `${name}.licences.txt`), licencesOf(root, inputs));
+writeFileSync(join(outdir, `${name}.licences.txt`), licencesOf(root, packageDirs(inputs)));
+writeSbom(join(outdir, `${name}.cdx.json`), packageComponents(packageDirs(inputs)));
 writeFileSync(join(outdir, `${name}.bin`), launcherScript('node', `$dir/${basename(outfile)}`), { mode: 0o755 });
 keepCode();
 
 /** Returns the file's name, which changes with its content. */
-function writeNamed(part: string, ending: string, text: string): string {
+async function writePart(part: string, ending: string, options: BuildOptions): Promise<string> {
+  // The map's paths are relative to `outfile`, which is never written.
+  const mapped = { sourcemap: 'external', sourcesContent: false, outfile: join(root, 'part.js') } as const;
+  const { text, map } = await bundled({ ...options, ...mapped });
   const hash = createHash('sha256').update(text).digest('hex').slice(0, 8);
   const file = `${name}.${part}-${hash}.${ending}`;
   writeFileSync(join(outdir, file), text);
+  writeFileSync(join(outdir, `${file}.map`), map);
   return file;
 }
 
-async function bundled(options: BuildOptions): Promise<string> {
+async function bundled(options: BuildOptions): Promise<{ readonly text: string; readonly map: string }> {
   const { outputFiles, metafile } = await build({ ...shared, ...options, write: false, metafile: true });
   for (const input of Object.keys(metafile.inputs)) inputs.add(input);
-  return outputFiles[0]?.text ?? '';
+  const output = (isMap: boolean): string =>
+    outputFiles.find(({ path }) => path.endsWith('.map') === isMap)?.text ?? '';
+  return { text: output(false), map: output(true) };
 }
 
 function keepCode(): void {
   const script = join(import.meta.dirname, 'build', 'keep-code.ts');
-  const { status } = spawnSync(process.execPath, [...nodeOptions, script, outfile, program], {
-    stdio: ['ignore', 'inherit', 'inherit'],
+  const command = [script, outfile, program];
+  // The cache holds hashes of strings, which depend on the seed. V8 computes them again when it loads the cache.
+  const args = values.reproducible === true ? ['--random-seed=1', ...command, 'load-only'] : command;
+  const { status } = spawnSync(process.execPath, [...nodeOptions, ...args], {
+    stdio: ['ignore', 'ignore', 'inherit'],
     env: { ...process.env, ...nodeEnvironment },
   });
   if (status !== 0) throw new Error(`the bundle does not serve: ${script} ended with status ${status}`);

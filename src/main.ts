@@ -22,6 +22,7 @@ import { createLogger, type RootLogger } from '#adapters/observability/logger.ts
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { RepairRestart } from '#adapters/platform/repair-restart.ts';
 import { readyNotifier } from '#adapters/platform/service-manager.ts';
+import { sourceStack } from '#adapters/platform/source-stack.ts';
 import { presentSegments } from '#adapters/storage/wal/recovery.ts';
 
 const EXIT_FATAL = 2;
@@ -100,6 +101,7 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
   const onFatal: OnFatal = (what, error) => {
     if (mustRestart && !isEnding) restart();
     logger.fatal(what, { error: error.message, stack: error.stack });
+    if (isBug(error)) logSourceStack(logger, error);
     return endProcess(EXIT_FATAL);
   };
   process.on('uncaughtException', (error) => onFatal('uncaught exception', error));
@@ -140,6 +142,17 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
     fail(text, 1);
   }
   await notifyReady();
+}
+
+/** Any other error explains itself, and may come from a disk on which reading a source map would hang. */
+function isBug(error: Error): boolean {
+  return ['AssertionError', 'TypeError', 'RangeError', 'ReferenceError'].includes(error.name);
+}
+
+/** A second line, so that the first is written even if the source map does not fit into the memory. */
+function logSourceStack(logger: RootLogger, { stack = '' }: Error): void {
+  const translated = sourceStack(stack);
+  if (translated !== stack) logger.fatal('the same stack trace in source files', { stack: translated });
 }
 
 /** Returns a function that tells the service manager, if there is one, that the start has ended. It never rejects. */

@@ -1,7 +1,8 @@
 /**
  * Writes V8's code cache for the bundle, so that even the first start has it: `keep-code.ts <bundle> <program file>`.
  * It must run with the server's Node options, or V8 rejects the cache. It briefly runs a server with requests, because
- * V8 compiles only the functions that are called.
+ * V8 compiles only the functions that are called. Which those are depends on timing; with the further argument
+ * `load-only`, it only loads the server's modules.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
@@ -15,7 +16,7 @@ import { UnaryClient } from '#adapters/rpc/unary-client.ts';
 
 const ROUNDS = 100;
 
-const [, , bundle = '', programFile = ''] = process.argv;
+const [, , bundle = '', programFile = '', mode] = process.argv;
 const dir = mkdtempSync(join(tmpdir(), 'quorate-build-'));
 process.on('exit', () => rmSync(dir, { recursive: true, force: true }));
 const url = `http://127.0.0.1:${await freePort()}`;
@@ -28,10 +29,12 @@ const flags = {
   'initial-cluster': 'default=http://127.0.0.1:0',
   'log-level': 'error',
 };
-process.argv.splice(2, Infinity, ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`));
+const isLoadOnly = mode === 'load-only';
+const args = isLoadOnly ? ['--version'] : Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+process.argv.splice(2, Infinity, ...args);
 const { program, keepCodeIfNew } = loadProgram(pathToFileURL(bundle).href, programFile);
 await program.command();
-await useServer();
+if (!isLoadOnly) await useServer();
 keepCodeIfNew();
 process.exit(0);
 

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-const LICENCE_FILE = /^(licen[cs]e|copying)(\..*)?$/i;
+const LICENCE_FILE = /^(licen[cs]e|copying|(copyright)?notice)([.-].*)?$/i;
 const SEPARATOR = `\n\n${'-'.repeat(80)}\n\n`;
 
 interface Manifest {
@@ -11,16 +11,21 @@ interface Manifest {
   readonly license?: string;
 }
 
-/** `inputs`: paths of bundled files, relative to `root`. */
-export function licencesOf(root: string, inputs: Iterable<string>): string {
+/** The folders of the packages that hold these files. */
+export function packageDirs(inputs: Iterable<string>): string[] {
   const dirs = new Set<string>();
   for (const input of inputs) {
     const dir = /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input)?.[0];
     if (dir !== undefined) dirs.add(dir);
   }
+  return [...dirs].sort();
+}
+
+/** `dirs`: the folders of the bundled packages, relative to `root`. */
+export function licencesOf(root: string, dirs: readonly string[]): string {
   /** Groups the packages by licence text. */
   const packagesOf = new Map<string, string[]>();
-  for (const dir of [...dirs].sort()) {
+  for (const dir of dirs) {
     const { title, text } = licenceOf(join(root, dir));
     packagesOf.set(text, [...(packagesOf.get(text) ?? []), title]);
   }
@@ -31,10 +36,13 @@ export function licencesOf(root: string, inputs: Iterable<string>): string {
 
 function licenceOf(dir: string): { readonly title: string; readonly text: string } {
   const { name, version, license } = JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8')) as Manifest;
-  const file = readdirSync(dir).find((entry) => LICENCE_FILE.test(entry));
+  const files = readdirSync(dir).filter((entry) => LICENCE_FILE.test(entry));
   return {
     title: `${name} ${version}${license === undefined ? '' : `: ${license}`}`,
     // Some packages name their licence and leave its text out.
-    text: file === undefined ? '' : readFileSync(join(dir, file), 'utf8').trim(),
+    text: files
+      .sort()
+      .map((file) => readFileSync(join(dir, file), 'utf8').trim())
+      .join('\n\n'),
   };
 }

@@ -34,7 +34,13 @@ apt-cache show "${packages[@]}" >/dev/null 2>&1 || apt-get update -qq
 read -r -a wanted <<<"$(apt-cache depends --recurse --no-recommends --no-suggests --no-conflicts --no-breaks --no-replaces \
   --no-enhances "${packages[@]}" | grep '^[a-z]' | sort -u | tr '\n' ' ')"
 (cd "$work/debs" && apt-get -qq -o APT::Sandbox::User= download "${wanted[@]}")
-for package in "$work"/debs/*.deb; do dpkg-deb --fsys-tarfile "$package" | tar -C "$root" -x --keep-directory-symlink; done
+# The image's SBOM is made from dpkg's records.
+mkdir -p "$root/var/lib/dpkg/info"
+for package in "$work"/debs/*.deb; do
+  list="$root/var/lib/dpkg/info/$(dpkg-deb --field "$package" Package).list"
+  dpkg-deb --fsys-tarfile "$package" | tar -C "$root" -xv --keep-directory-symlink | cut -c2- >"$list"
+  printf '%s\nStatus: install ok installed\n\n' "$(dpkg-deb --field "$package")" >>"$root/var/lib/dpkg/status"
+done
 cp "$node" "$root/usr/local/bin/node"
 cp -r "$npm" "$root/usr/local/lib/node_modules/npm"
 ln -s ../lib/node_modules/npm/bin/npm-cli.js "$root/usr/local/bin/npm"

@@ -1,12 +1,13 @@
 /**
  * Assembles the image's file system: `node scripts/docker/root-fs.ts <directory>`. It runs in the Dockerfile's build
  * stage, after the bundle is built. It copies Node, the shared libraries of Node and LMDB, env (for the bundle's
- * shebang), the bundle, and the packages outside the bundle.
+ * shebang), the bundle, the packages outside the bundle, and the licences of all these.
  */
 import { chmodSync, mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { loadAddon } from '#adapters/storage/lmdb/native/addon.ts';
-import { copyFile, copyProgram } from '../release/program-files.ts';
+import { addNode, copyFile, copyProgram, REPO } from '../release/program-files.ts';
+import { describePackages } from './debian-packages.ts';
 
 const ENV = '/usr/bin/env';
 const ROOT_USER = 'root:x:0:0:root:/:/sbin/nologin';
@@ -18,9 +19,12 @@ if (target === undefined) throw new Error('usage: root-fs.ts <directory>');
 const rootFs: string = target;
 
 loadAddon();
-for (const path of [ENV, ...sharedLibraries()]) copyFile(realpathSync(path), join(rootFs, path));
-copyFile(process.execPath, join(rootFs, 'usr/local/bin/node'));
-copyProgram(join(rootFs, 'usr/local/lib/quorate'));
+const systemFiles = [ENV, ...sharedLibraries()];
+for (const path of systemFiles) copyFile(realpathSync(path), join(rootFs, path));
+const lib = join(rootFs, 'usr/local/lib/quorate');
+copyProgram(lib);
+copyFile(join(REPO, 'LICENSE'), join(lib, 'LICENSE'));
+addNode(lib, join(rootFs, 'usr/local/bin/node'), { others: describePackages(systemFiles, rootFs) });
 for (const name of ['quorate', 'etcd']) symlinkSync('../lib/quorate/quorate.mjs', join(rootFs, 'usr/local/bin', name));
 writeSystemFiles();
 

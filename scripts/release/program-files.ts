@@ -2,6 +2,7 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, dirname, join } from 'node:path';
+import { type Component, nodeComponent, readSbom, writeSbom } from '../build/sbom.ts';
 
 export const REPO = join(import.meta.dirname, '../..');
 
@@ -16,6 +17,12 @@ interface Manifest {
   readonly optionalDependencies?: Readonly<Record<string, string>>;
 }
 
+interface NodeOptions {
+  readonly packages?: string;
+  readonly arch?: string;
+  readonly others?: readonly Component[];
+}
+
 /** `packages`: a folder with node_modules for the system and processor that the files are for. */
 export function copyProgram(target: string, packages = REPO, arch: string = process.arch): void {
   const dist = join(REPO, 'dist');
@@ -23,7 +30,26 @@ export function copyProgram(target: string, packages = REPO, arch: string = proc
     if (file.startsWith('quorate.') && isFor(file, arch)) copyFile(join(dist, file), join(target, file));
   }
   const copied = new Set<string>();
-  for (const name of dependenciesOf(packages)) copyPackage(name, packages, { target, root: packages, copied });
+  for (const name of dependenciesOf(REPO)) copyPackage(name, packages, { target, root: packages, copied });
+}
+
+/**
+ * Copies the Node of the lock file to `executable`. Beside the program in `target`, it adds Node's licence, and makes
+ * the SBOM list what is there, and the `others`.
+ */
+export function addNode(
+  target: string,
+  executable: string,
+  { packages = REPO, arch = process.arch, others = [] }: NodeOptions,
+): void {
+  const name = `node-linux-${arch}`;
+  copyFile(join(packages, 'node_modules', name, 'bin/node'), executable);
+  copyFile(join(packages, 'node_modules', name, 'LICENSE'), join(target, 'node.licence.txt'));
+  const sbom = join(target, 'quorate.cdx.json');
+  const present = readSbom(sbom).flatMap(({ scope, ...component }) =>
+    scope === undefined || existsSync(join(target, 'node_modules', component.name)) ? [component] : [],
+  );
+  writeSbom(sbom, [...present, nodeComponent(name), ...others]);
 }
 
 /** The archive and the image are for Linux only. The shell script and the library belong to the npm package. */

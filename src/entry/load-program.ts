@@ -35,8 +35,8 @@ export function loadProgram(url: string, file: string): LoadedProgram {
   // V8 rejects a cache from another V8 version, but not one from another CPU architecture.
   const cache = `${path}.${process.version}-${process.arch}.cache`;
   const cachedData = readIfThere(cache);
-  // The bundle is ASCII.
-  const script = new Script(readFileSync(path, 'latin1'), { filename: path, ...(cachedData && { cachedData }) });
+  // The bundle is ASCII. The cache stores the script's name, which must not depend on the folder of the build.
+  const script = new Script(readFileSync(path, 'latin1'), { filename: file, ...(cachedData && { cachedData }) });
   const program = {} as Program;
   (script.runInThisContext() as Run)(createRequire(path), url, program);
   let isKept = cachedData !== undefined;

@@ -4,8 +4,9 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { GenericContainer, type StartedTestContainer, Wait } from 'testcontainers';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ensurePki } from '../../scripts/kind/pki.ts';
+import { expectCompleteSbom } from '../package/sbom.ts';
 import { http } from '../support/http.ts';
 import { ETCD, lacks } from '../support/needs.ts';
 import { RawClient } from '../support/raw-client.ts';
@@ -79,6 +80,23 @@ describe.skipIf(lacks(ENGINE))('the container image', { timeout: 120_000 }, () =
       expect(await inspect(id, '{{range .Mounts}}{{.Type}} {{.Destination}}{{end}}')).toBe('volume /var/lib/quorate');
       const status = await docker('exec', id, 'node', '-p', 'fs.statSync("/var/lib/quorate/default.etcd/member").uid');
       expect(status).toBe('65532');
+    });
+
+    test('has an SBOM and the licences of all that it contains, and package records for scanners', async () => {
+      const id = container.getId();
+      const dir = await mkdtemp(join(tmpdir(), 'quorate-sbom-'));
+      onTestFinished(() => rm(dir, { recursive: true }));
+      await docker('cp', `${id}:/usr/local/lib/quorate/.`, dir);
+      const versions = new Map(expectCompleteSbom(dir).map((each) => [each.name, each.version]));
+      const print = (expression: string): Promise<string> => docker('exec', id, 'node', '-p', expression);
+      const read = (path: string): Promise<string> => print(`fs.readFileSync('${path}', 'utf8')`);
+      expect(versions.get('node')).toBe(await print('process.versions.node'));
+      expect(versions.get('libc6')).toContain(await print('process.report.getReport().header.glibcVersionRuntime'));
+      for (const name of ['libc6', 'libstdc++6', 'libgcc-s1', 'coreutils']) {
+        expect(await read(`/var/lib/dpkg/status.d/${name}`)).toContain(`Version: ${versions.get(name)}\n`);
+        expect(await read(`/usr/share/doc/${name}/copyright`)).toContain('Free Software Foundation');
+      }
+      expect(await readFile(join(dir, 'LICENSE'), 'utf8')).toContain('Apache License');
     });
 
     test('passes its own Docker HEALTHCHECK', async () => {

@@ -3,15 +3,18 @@
  * qemu-user. Each is killed and restarted. Only `npm run package:test` runs these tests.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { appendFileSync, copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import nodeOptions from '../../scripts/node-options.json' with { type: 'json' };
 import { freePort } from '../support/free-port.ts';
-import { lacks, need } from '../support/needs.ts';
+import { lacks, need, optional } from '../support/needs.ts';
 import { etcdToolPath } from '../support/real-etcd.ts';
+import { IS_FULL_LENGTH } from '../support/test-length.ts';
+import { expectCompleteSbom } from './sbom.ts';
 import { canSimulateMachines } from './tutorial-machine.ts';
 import { followTutorial } from './tutorial.ts';
 
@@ -24,6 +27,7 @@ const emulator = ['/usr/bin/qemu-aarch64', '-L', ARM_LIBRARIES];
 const EMULATOR = need("Debian's qemu-user, libc6-arm64-cross and libstdc++6-arm64-cross", () =>
   emulator.every((path) => path === '-L' || existsSync(path)),
 );
+const FULL_LENGTH = optional(need('TEST_LENGTH=full', () => IS_FULL_LENGTH));
 
 const run = promisify(execFile);
 const { version } = JSON.parse(readFileSync(join(REPO, 'package.json'), 'utf8')) as { version: string };
@@ -51,6 +55,47 @@ describe('the release archive', { timeout: TIMEOUT_MS }, () => {
 
     appendFileSync(join(cwd, archives[0]!), 'x');
     await expect(check()).rejects.toThrow('1 computed checksum did NOT match');
+  });
+
+  test.each(processors)('for %s has an SBOM and the licences of all that it contains', (arch) => {
+    const lib = join(work, `quorate-${version}-linux-${arch}/lib`);
+    const node = expectCompleteSbom(lib).find(({ name }) => name === 'node');
+    expect(readFileSync(join(lib, 'node')).includes(`release/v${node?.version}/`)).toBe(true);
+    expect(readFileSync(join(lib, 'node.licence.txt'), 'utf8')).toContain('OpenSSL');
+  });
+
+  test.skipIf(lacks(FULL_LENGTH))('is the same when built later, in another folder and with another umask; a Node with a wrong hash is refused', async () => {
+    const cwd = mkdtempSync(join(REPO, '.cache/rebuild-'));
+    onTestFinished(() => rmSync(cwd, { recursive: true }));
+    const copy = 'git ls-files -zco --exclude-standard | xargs -0 cp --parents -t "$1" && cp -al node_modules "$1"';
+    await run('sh', ['-c', `umask 077; ${copy}`, 'sh', cwd], { cwd: REPO });
+    const release = () =>
+      run('sh', ['-c', 'umask 077; npm_config_fetch_retries=0 exec "$0" scripts/release.ts "$1"', process.execPath, process.arch], { cwd });
+    await release();
+    const sums = (dir: string): string[] => readFileSync(join(dir, 'dist/SHA256SUMS'), 'utf8').split('\n');
+    expect(sums(cwd)[0]).toBe(sums(REPO)[0]);
+
+    const lock = join(cwd, 'package-lock.json');
+    const hash = new RegExp(`("node_modules/node-linux-${process.arch}": [^}]*sha512-).{8}`);
+    writeFileSync(lock, readFileSync(lock, 'utf8').replace(hash, '$1AAAAAAAA'));
+    await expect(release()).rejects.toThrow('EINTEGRITY');
+  });
+
+  test('logs the source file and line of a crash', async () => {
+    const preload = join(work, 'break-clock.cjs');
+    const failOnce = 'performance.now = () => { delete performance.now; throw new TypeError("planted"); }';
+    writeFileSync(preload, `process.on('SIGWINCH', () => { ${failOnce}; });`);
+    const server = spawn(join(work, `quorate-${version}-linux-${process.arch}/quorate`), (await newMember()).flags, {
+      env: { NODE_OPTIONS: `--require=${preload}` },
+    });
+    onTestFinished(() => void server.kill('SIGKILL'));
+    await serves(server);
+    // A task may catch the first error.
+    const signals = setInterval(() => server.kill('SIGWINCH'), 100);
+    onTestFinished(() => clearInterval(signals));
+    const log = await text(server.stderr);
+    const [, file = '', line] = /in source files.*?\((src\/[^:]+):(\d+)/.exec(log) ?? expect.fail(log);
+    expect(readFileSync(join(REPO, file), 'utf8').split('\n')[Number(line) - 1]).toContain('performance.now()');
   });
 
   test('contains the README that the systemd unit refers to', () => {
@@ -83,7 +128,7 @@ describe('the release archive', { timeout: TIMEOUT_MS }, () => {
     await expectSurvivesKills(command, { QUORATE_MAP_GIB: '8' });
   });
 
-  async function expectSurvivesKills(command: readonly string[], env: NodeJS.ProcessEnv): Promise<void> {
+  async function newMember(): Promise<{ url: string; flags: string[] }> {
     const url = `http://127.0.0.1:${await freePort()}`;
     const peerUrl = `http://127.0.0.1:${await freePort()}`;
     const flags = [
@@ -94,6 +139,11 @@ describe('the release archive', { timeout: TIMEOUT_MS }, () => {
       `--initial-advertise-peer-urls=${peerUrl}`,
       `--initial-cluster=default=${peerUrl}`,
     ];
+    return { url, flags };
+  }
+
+  async function expectSurvivesKills(command: readonly string[], env: NodeJS.ProcessEnv): Promise<void> {
+    const { url, flags } = await newMember();
     const etcdctl = async (...words: string[]): Promise<string> =>
       (await run(etcdToolPath('etcdctl'), [`--endpoints=${url}`, '--command-timeout=60s', ...words])).stdout;
     const [file = '', ...args] = [...command, ...flags];

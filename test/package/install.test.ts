@@ -14,6 +14,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { etcdToolPath } from '../support/real-etcd.ts';
 import { freePort, freePorts } from '../support/free-port.ts';
 import { documentedExamples } from './documented-examples.ts';
+import { expectCompleteSbom } from './sbom.ts';
 import { IS_FULL_LENGTH } from '../support/test-length.ts';
 
 const REPO = join(import.meta.dirname, '../..');
@@ -127,6 +128,12 @@ describe('the npm package', { timeout: INSTALL_MS }, () => {
     const nothing = { KUBECONFIG: '', KUBEBUILDER_ASSETS: '' };
     const env = { ...environment(24), ...nothing };
     await expect(run('node', [npm, 'run', 'compliance'], clone, env)).rejects.toThrow('scripts/kind-up');
+  });
+
+  test('has an SBOM and the licences of all that it contains', async () => {
+    await run('tar', ['-xzf', tarball], work, process.env);
+    const addons = expectCompleteSbom(join(work, 'package/dist')).filter(({ scope }) => scope === 'optional');
+    expect(addons.map(({ name }) => name)).toContain('@lmdb/lmdb-darwin-arm64');
   });
 
   test('installs globally with npm 12, and `init` sets up a cluster that serves', async () => {
