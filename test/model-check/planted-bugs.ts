@@ -106,4 +106,14 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     { 'emptied-joiner': 'incomplete leader' },
     { file: 'src/server/peers/data-loss-check.ts', before: 'return isNew ?', after: 'return true ?' },
   ),
+  bug(
+    'joins-beside-an-older-configuration',
+    { 'joiner-after-a-removal': 'incomplete leader' },
+    { file: 'src/server/peers/data-loss-check.ts', before: 'hasMissedChange || ', after: '' },
+  ),
+  bug(
+    'joins-beside-a-silent-voter',
+    { 'joiner-and-a-silent-leader': 'incomplete leader' },
+    { file: 'src/server/peers/data-loss-check.ts', before: 'hasSilentVoter || ', after: '' },
+  ),
 ];

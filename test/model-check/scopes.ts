@@ -24,6 +24,8 @@ const LED = 'timeout 1; settle';
 const DEPOSED = 'timeout 1; exchange 1 2; timeout 2; exchange 2 3; cut 2 1';
 /** Member 3 has joined and caught up, and has not published its client URLs. */
 const JOINED = `${LED}; add 3 at 1; settle; join 3 1; query 3 1; query 3 2; conclude 3; heartbeat 1 3`;
+/** The same for member 5. */
+const FIFTH_JOINED = `${LED}; add 5 at 1; settle; join 5 1; query 5 1; query 5 2; query 5 3; query 5 4; conclude 5; heartbeat 1 5`;
 /** Member 4 holds the vote of member 5 for term 3, which no other member has seen. Member 5 has lost its disk. */
 const FORGOTTEN_VOTE = 'timeout 4; cut 4 3; timeout 4; exchange 4 5; cut 4 1; cut 4 2; lose-disk 5 1';
 
@@ -95,6 +97,21 @@ const LOSSES: readonly Scope[] = [
       'lose-disk 3': 1,
       timeout: 1,
     },
+  },
+  {
+    name: 'joiner-after-a-removal',
+    voters: 4,
+    joiners: 1,
+    // Members 3 and 4 have missed the removal, so their quorum is still three of five.
+    prefix: `${FIFTH_JOINED}; remove 4 at 1; exchange 1 2; exchange 1 5; lose-disk 5 1; query 5 1; query 5 2; query 5 3`,
+    budgets: { exchange: ANY, conclude: 1, 'timeout [34]': 1 },
+  },
+  {
+    name: 'joiner-and-a-silent-leader',
+    voters: 4,
+    joiners: 1,
+    prefix: `${FIFTH_JOINED}; propose 1; exchange 1 5; lose-disk 5 2; query 5 2; query 5 3; query 5 4`,
+    budgets: { exchange: ANY, 'query 5 1': 1, conclude: 1, 'timeout 3': 1 },
   },
   {
     name: 'rollback',

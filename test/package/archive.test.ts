@@ -64,22 +64,34 @@ describe('the release archive', { timeout: TIMEOUT_MS }, () => {
     expect(readFileSync(join(lib, 'node.licence.txt'), 'utf8')).toContain('OpenSSL');
   });
 
-  test.skipIf(lacks(FULL_LENGTH))('is the same when built later, in another folder and with another umask; a Node with a wrong hash is refused', async () => {
-    const cwd = mkdtempSync(join(REPO, '.cache/rebuild-'));
-    onTestFinished(() => rmSync(cwd, { recursive: true }));
-    const copy = 'git ls-files -zco --exclude-standard | xargs -0 cp --parents -t "$1" && cp -al node_modules "$1"';
-    await run('sh', ['-c', `umask 077; ${copy}`, 'sh', cwd], { cwd: REPO });
-    const release = () =>
-      run('sh', ['-c', 'umask 077; npm_config_fetch_retries=0 exec "$0" scripts/release.ts "$1"', process.execPath, process.arch], { cwd });
-    await release();
-    const sums = (dir: string): string[] => readFileSync(join(dir, 'dist/SHA256SUMS'), 'utf8').split('\n');
-    expect(sums(cwd)[0]).toBe(sums(REPO)[0]);
+  test.skipIf(lacks(FULL_LENGTH))(
+    'is the same when built later, in another folder and with another umask; a Node with a wrong hash is refused',
+    async () => {
+      const cwd = mkdtempSync(join(REPO, '.cache/rebuild-'));
+      onTestFinished(() => rmSync(cwd, { recursive: true }));
+      const copy = 'git ls-files -zco --exclude-standard | xargs -0 cp --parents -t "$1" && cp -al node_modules "$1"';
+      await run('sh', ['-c', `umask 077; ${copy}`, 'sh', cwd], { cwd: REPO });
+      const release = () =>
+        run(
+          'sh',
+          [
+            '-c',
+            'umask 077; npm_config_fetch_retries=0 exec "$0" scripts/release.ts "$1"',
+            process.execPath,
+            process.arch,
+          ],
+          { cwd },
+        );
+      await release();
+      const sums = (dir: string): string[] => readFileSync(join(dir, 'dist/SHA256SUMS'), 'utf8').split('\n');
+      expect(sums(cwd)[0]).toBe(sums(REPO)[0]);
 
-    const lock = join(cwd, 'package-lock.json');
-    const hash = new RegExp(`("node_modules/node-linux-${process.arch}": [^}]*sha512-).{8}`);
-    writeFileSync(lock, readFileSync(lock, 'utf8').replace(hash, '$1AAAAAAAA'));
-    await expect(release()).rejects.toThrow('EINTEGRITY');
-  });
+      const lock = join(cwd, 'package-lock.json');
+      const hash = new RegExp(`("node_modules/node-linux-${process.arch}": [^}]*sha512-).{8}`);
+      writeFileSync(lock, readFileSync(lock, 'utf8').replace(hash, '$1AAAAAAAA'));
+      await expect(release()).rejects.toThrow('EINTEGRITY');
+    },
+  );
 
   test('logs the source file and line of a crash', async () => {
     const preload = join(work, 'break-clock.cjs');

@@ -15,7 +15,9 @@ const packageAt = (...dir: string[]): string => idOf(readJson(...dir, 'package.j
 /** `dir` holds the program. The source maps show what the bundler put into it. Returns the components. */
 export function expectCompleteSbom(dir: string): Component[] {
   const components = readSbom(join(dir, 'quorate.cdx.json'));
-  const sources = globSync('*.map', { cwd: dir }).flatMap((map) => (readJson(dir, map) as { sources: string[] }).sources);
+  const sources = globSync('*.map', { cwd: dir }).flatMap(
+    (map) => (readJson(dir, map) as { sources: string[] }).sources,
+  );
   const bundledDirs = new Set(sources.flatMap((source) => PACKAGE_DIR.exec(source) ?? []));
   expect(bundledDirs.size).toBeGreaterThan(80);
   const bundled = [...bundledDirs, 'node_modules/uplot'].map((each) => packageAt(REPO, each));

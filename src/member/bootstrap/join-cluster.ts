@@ -69,7 +69,7 @@ export async function prepareJoin(
 
 /**
  * A lagging member may not know that this one has run, so enough voters must confirm that it has not (data-loss-check.ts).
- * Resolves with false as soon as one of them knows better, and with undefined if none of them lists this ID any more.
+ * Resolves with false if the member must rejoin, and with undefined if none of them lists this ID any more.
  */
 async function isConfirmedNew(
   check: DataLossCheck,

@@ -7,7 +7,8 @@
  * and no log has an entry of a leader: a new cluster must not wait for initial members that are still to be started.
  *
  * The member may have acknowledged entries before it first served. So the same number of peers must hold the longest log
- * that any of them had when enough first responded. After that, no candidate without those entries can win.
+ * that any of them had when enough first responded. After that, no candidate without those entries can win. A joining member
+ * that cannot establish this rejoins instead, which is always safe. docs/internals/raft.md, "Checking", has the limits.
  */
 import { messageOf } from '#core/base/thrown.ts';
 import type { Member } from '#core/membership/member.ts';
@@ -15,13 +16,13 @@ import type { Clock } from '#core/ports/clock.ts';
 import { BOOTSTRAP_TERM } from '../raft/bootstrap.ts';
 import { endsWithin } from '../sleep.ts';
 import { type KnownMembers, newest, votersAmong } from './known-members.ts';
-import type { MemberProgress, PeerCalls, PeerMembers } from './peer-transport.ts';
+import type { MemberProgress, PeerCalls, PeerCondition, PeerMembers } from './peer-transport.ts';
 import type { StreamQueries } from './stream-queries.ts';
 
 export type Finding =
   /** Enough peers have confirmed that this member never ran, or the cluster itself is new. */
   | { readonly kind: 'new' }
-  /** A peer lists this member's client URLs, so it has run. */
+  /** A peer lists this member's client URLs, so it has run. A joining member also assumes this when in doubt. */
   | { readonly kind: 'has-run' }
   /** Poll again. The `trusted` peers hold all that this member may have acknowledged, so it may follow them meanwhile. */
   | { readonly kind: 'undecided'; readonly trusted: ReadonlySet<bigint> };
@@ -119,6 +120,16 @@ export class DataLossCheck {
     const isNew = lists.every(
       (voters) => isEven(voters) || intersectsEveryQuorum(voters, ({ id }) => caughtUp.has(id)),
     );
+    // The others must be able to commit the rejoin entry.
+    const mayRejoin =
+      joined !== undefined && lists.every((voters) => hasQuorum(voters, ({ id }) => counts(responses.get(id))));
+    // A silent voter may lead, and count an acknowledgement of entries that no responding peer has yet.
+    const hasSilentVoter = ofVoters.length < others.size && !lists.every(isEven);
+    // A voter with an older configuration has other quorums.
+    const hasMissedChange = !listSameVoters(ofVoters, memberId);
+    // The peers catch up under a leader, whose election may need this member's abstention (two-voters.ts).
+    const mayBlockElection = !isNew && ofVoters.some((response) => reports(response, 'reconfiguring'));
+    if (mayRejoin && (hasSilentVoter || hasMissedChange || mayBlockElection)) return { kind: 'has-run' };
     return isNew ? { kind: 'new' } : { kind: 'undecided', trusted: caughtUp };
   }
 
@@ -139,7 +150,27 @@ function intersectsEveryQuorum(voters: readonly Member[], matches: (voter: Membe
   return voters.filter(matches).length > voters.length - quorum;
 }
 
-/** With an even number of voters, this member and the peers that lack a committed entry are never a quorum. */
+function hasQuorum(voters: readonly Member[], matches: (voter: Member) => boolean): boolean {
+  return voters.filter(matches).length > voters.length / 2;
+}
+
+/** Whether a peer has responded, and counts in quorums. */
+function counts(response: KnownMembers | undefined): boolean {
+  return response !== undefined && !reports(response, 'no-log');
+}
+
+/** Ignores `memberId`, whose addition a peer may not have applied yet, and peers that list no members. */
+function listSameVoters(responses: readonly KnownMembers[], memberId: bigint): boolean {
+  const lists = responses.map(({ members }) => votersAmong(members).flatMap(({ id }) => (id === memberId ? [] : id)));
+  const all = new Set(lists.flat());
+  return lists.every(({ length }) => length === 0 || length === all.size);
+}
+
+function reports({ progress }: KnownMembers, condition: PeerCondition): boolean {
+  return progress?.conditions?.includes(condition) === true;
+}
+
+/** Two quorums of an even number of voters share two of them, so one remembers what this member has forgotten. */
 function isEven(voters: readonly Member[]): boolean {
   return voters.length % 2 === 0;
 }

@@ -22,19 +22,20 @@ function joining(joined: PeerMembers, respond: (id: bigint) => Promise<PeerMembe
 }
 
 test.each([
-  [1, 1],
-  [2, 2],
-  [3, 2],
-  [4, 3],
+  [1, 1, 'new'],
+  [2, 2, 'new'],
+  [3, 2, 'new'],
+  [4, 3, 'has-run'],
 ])(
-  'with %i other voters, a joining voter or learner needs %i responses to conclude that it is new',
-  async (voters, needed) => {
+  'with %i other voters, a joining voter or learner needs %i responses to conclude %s, and is new if all respond',
+  async (voters, needed, kind) => {
     for (const isLearner of [false, true]) {
       const list = listOf([1n, 2n, 3n, 4n].slice(0, voters), isLearner);
       const withUp = (up: number) =>
         joining(list, (id) => (id <= up ? Promise.resolve(list) : Promise.reject(new Error('down'))));
       expect(await withUp(needed - 1)()).toEqual(UNDECIDED);
-      expect(await withUp(needed)()).toEqual({ kind: 'new' });
+      expect(await withUp(needed)()).toEqual({ kind });
+      expect(await withUp(voters)()).toEqual({ kind: 'new' });
     }
   },
 );
@@ -90,4 +91,17 @@ test("a joining member concludes that it is new if the voters' logs are equal, e
     Promise.resolve({ ...list, progress: { lastIndex: id === 3n ? 40 : 30, logTerm: 2, appliedIndex: 20 } }),
   );
   expect(await poll()).toEqual({ kind: 'new' });
+});
+
+test.each([
+  ['a third voter waits', [2n], [], [], 'undecided'],
+  ['a third voter rejoins if a change is pending', [2n], [], ['reconfiguring'], 'has-run'],
+  ['a fourth voter counts at once', [2n, 3n], [], ['reconfiguring'], 'new'],
+  ['a fourth voter rejoins if that voter has missed a removal', [2n, 3n], [4n], [], 'has-run'],
+  ['a fourth voter counts if the others are no quorum', [2n, 3n], [4n], ['no-log'], 'new'],
+] as const)('beside a lagging voter, %s', async (_, ids, removed, conditions, kind) => {
+  const current = { ...listOf([1n, ...ids]), progress: { lastIndex: 40, logTerm: 2, appliedIndex: 40 } };
+  const progress = { lastIndex: 30, logTerm: 2, appliedIndex: 20, conditions };
+  const lagging = { ...listOf([1n, ...ids, ...removed]), progress };
+  expect(await joining(current, (id) => Promise.resolve(id === 1n ? lagging : current))()).toMatchObject({ kind });
 });
