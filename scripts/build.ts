@@ -36,6 +36,7 @@ const WORKERS = [
   'adapters/workers/storage-worker.ts',
   'adapters/workers/archive-worker.ts',
   'adapters/workers/verify-worker.ts',
+  'adapters/workers/folder-worker.ts',
 ];
 
 const root = join(import.meta.dirname, '..');

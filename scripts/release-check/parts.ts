@@ -95,8 +95,10 @@ export const PARTS: readonly Part[] = [
     summary: "A cluster's whole life on real systemd",
     script: ['systemd:test'],
     missing: ({ PATH = '' }) =>
-      ['systemd-nspawn', 'mmdebstrap'].every((tool) => PATH.split(':').some((dir) => existsSync(join(dir, tool))))
+      ['systemd-nspawn', 'mmdebstrap', 'bindfs'].every((tool) =>
+        PATH.split(':').some((dir) => existsSync(join(dir, tool))),
+      )
         ? undefined
-        : 'install systemd-nspawn and mmdebstrap',
+        : 'install systemd-nspawn, mmdebstrap and bindfs',
   },
 ];

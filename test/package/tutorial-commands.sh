@@ -9,16 +9,12 @@ scp() {
 
 setting() { sed -n "s/^$1=-\?//p" "$ROOT/etc/systemd/system/quorate.service"; }
 
-# Runs ExecStart as User. Of the machines' files, it can write only those that ProtectSystem=strict would allow.
+# Runs ExecStart as User. The machine's /etc and /usr are read-only, as with ProtectSystem=full.
 run_unit() {
   local state path
   state="$ROOT/var/lib/$(setting StateDirectory)"
   install -d -o "$(setting User)" -m "$(setting StateDirectoryMode)" "$state"
-  mount --bind "$ROOT/.." "$ROOT/.."
-  for path in "$state" $(setting ReadWritePaths); do
-    if [ -e "$path" ]; then mount --bind "$path" "$path"; fi
-  done
-  mount -o remount,bind,ro "$ROOT/.."
+  for path in "$ROOT/etc" "$ROOT/usr"; do mount --bind -o ro "$path" "$path"; done
   cd /
   exec setpriv --reuid "$(setting User)" --regid "$(id -g "$(setting User)")" --clear-groups --no-new-privs \
     env -i $(setting ExecStart)

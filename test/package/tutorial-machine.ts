@@ -10,7 +10,7 @@ export const SUBSTITUTIONS: readonly string[] = [
   "10.0.0.x, and each machine's listeners on 127.0.0.1: distinct loopback addresses",
   'the user quorate: nobody, and useradd does nothing',
   'scp: cp',
-  "systemctl: a script that applies only the unit's ExecStart, User, StateDirectory and ReadWritePaths, and reads readiness from the log",
+  "systemctl: a script that applies only the unit's ExecStart, User, StateDirectory and ProtectSystem, and reads readiness from the log",
 ];
 
 const NETWORK = `127.${randomInt(1, 255)}.${randomInt(1, 255)}.`;

@@ -22,6 +22,7 @@ const HIERARCHIES = existsSync('/sys/fs/cgroup/cgroup.controllers')
 
 export class Container {
   readonly name: string;
+  umask = '022';
   readonly #id: string;
   readonly #root: string;
   readonly #work: string;
@@ -98,7 +99,13 @@ export class Container {
 
   /** Runs shell code as root, in root's home. */
   attempt(code: string): Promise<{ isOk: boolean; output: string }> {
-    const args = [`--target=${this.#initPid}`, '--all', 'bash', '-ec', `exec 2>&1; cd /root\n${code}`];
+    const args = [
+      `--target=${this.#initPid}`,
+      '--all',
+      'bash',
+      '-ec',
+      `exec 2>&1; umask ${this.umask}; cd /root\n${code}`,
+    ];
     const env = { PATH: '/usr/local/bin:/usr/sbin:/usr/bin', HOME: '/root' };
     return new Promise((resolve) => {
       execFile('nsenter', args, { env }, (error, output) => resolve({ isOk: error === null, output }));

@@ -8,9 +8,11 @@ import { lacks } from '../support/needs.ts';
 import { newS3Url, startMockS3 } from '../support/s3-server.ts';
 import { TlsWriter } from '../support/tls-writer.ts';
 import { Container, SYSTEMD } from './container.ts';
+import { mountFileServer } from './file-server.ts';
 import { NEXT_VERSION, packNextRelease } from './next-release.ts';
 
 const SOON = { timeout: 120_000, interval: 2000 };
+const SHARE = 'file:///mnt/backup/share/quorate';
 const tutorial = parseSteps(readFileSync(join(import.meta.dirname, '../../docs/tutorial.md'), 'utf8'));
 const step = (name: string): string => tutorial.get(name) ?? expect.fail(`the tutorial has no step ${name}`);
 const addressOf = (name: string): string => `10.0.0.1${name.slice(1)}`;
@@ -18,6 +20,7 @@ const addressOf = (name: string): string => `10.0.0.1${name.slice(1)}`;
 async function newMachine(work: string, name: string, address?: string): Promise<Container> {
   chmodSync(work, 0o755);
   const machine = new Container(work, name, address);
+  machine.umask = '077';
   await machine.boot();
   await machine.run(step('install'));
   return machine;
@@ -52,7 +55,7 @@ async function renew(member: Container): Promise<void> {
 async function upgrade(work: string, members: readonly Container[]): Promise<void> {
   const archive = packNextRelease(join(work, 'backup'));
   const bySwitch = step('upgrade')
-    .replace('tar ', 'mkdir /opt/next && tar ')
+    .replace('tar ', 'mkdir -m 755 /opt/next && tar ')
     .replace('/opt/quorate', '/opt/next && ln -sf /opt/next/quorate /usr/local/bin/quorate');
   for (const [at, member] of members.entries()) {
     await member.run(`rm quorate-*.tar.gz; cp /mnt/backup/${archive} .`);
@@ -72,6 +75,23 @@ async function interruptDryRun(member: Container): Promise<void> {
   expect(await member.run(`systemctl is-enabled quorate; ${state}`)).toBe('enabled\ninactive\n');
   await member.run('quorate recover');
   await vi.waitFor(async () => expect(await member.run(state)).toBe('activating\n'), SOON);
+}
+
+function call(member: Container, method: string, request: object): Promise<string> {
+  const curl = 'cd /etc/quorate/pki; curl -fsS --cacert ca.crt --cert client.crt --key client.key';
+  return member.run(`${curl} https://127.0.0.1:2379/v3/kv/${method} -d '${JSON.stringify(request)}'`);
+}
+
+const put = (member: Container, key: string): Promise<string> => call(member, 'put', { key: btoa(key) });
+
+async function keysOf(member: Container): Promise<string[]> {
+  const { kvs } = JSON.parse(await call(member, 'range', { key: btoa('a'), range_end: btoa('z') }));
+  return (kvs as { key: string }[]).map(({ key }) => atob(key));
+}
+
+/** Resolves once the backup has every write. */
+function drill(member: Container): Promise<string> {
+  return vi.waitFor(() => member.run(`quorate drill ${SHARE} --key-file /etc/quorate/pki/backup.key`), SOON);
 }
 
 describe.skipIf(lacks(SYSTEMD))('on real systemd', { timeout: 3_600_000 }, () => {
@@ -131,6 +151,62 @@ describe.skipIf(lacks(SYSTEMD))('on real systemd', { timeout: 3_600_000 }, () =>
     await recover(q6, '--invitation kept.invitation --gone q2,q3');
     await add(q6, await machine('q1'));
     await writer.expectNoLoss();
+  });
+
+  test('a backup is added later on a file server that denies root, and restored to a point in time', async () => {
+    const work = workDirectory();
+    await mountFileServer(work);
+    const [q1, q2] = await Promise.all([
+      newMachine(work, 'q1', addressOf('q1')),
+      newMachine(work, 'q2', addressOf('q2')),
+    ]);
+    expect((await q1.attempt('chmod 750 /opt/quorate; quorate init')).output).toContain('`chmod a+rX /opt/quorate`');
+    await q1.run('chmod a+rX /opt/quorate; quorate init');
+    await q2.run('mkdir /srv/wal; mount -t tmpfs -o mode=755 wal /srv/wal');
+    await add(q1, q2, '--wal-dir /srv/wal');
+    await put(q1, 'early');
+    await q1.run(
+      `quorate configure --backup-to ${SHARE} --allow-downtime; quorate invite --out /mnt/backup/invitation`,
+    );
+    await q2.run('quorate configure --invitation /mnt/backup/invitation --allow-downtime');
+    expect((await q2.attempt('ls /mnt/backup/share')).output).toContain('Permission denied');
+    await put(q1, 'kept');
+    await drill(q2);
+    const time = new Date().toISOString();
+    await put(q1, 'late');
+    await drill(q2);
+    expect((await q2.attempt('quorate doctor')).output).toMatch(/^ok +backup/m);
+    await q2.run('quorate health');
+
+    for (const member of [q1, q2]) await member.run('systemctl stop quorate');
+    await q2.run(`quorate recover --at-time ${time} --gone q1 --apply`);
+    await add(q2, q1);
+    expect(await keysOf(q1)).toEqual(['early', 'kept']);
+    expect(await q2.run('quorate inspect /var/lib/quorate/data.before-* -w json')).toContain('"revision":4');
+    await q2.run('quorate leave');
+    expect(await add(q1, q2)).toContain('and /srv/wal/wal.before-');
+    expect(await keysOf(q2)).toEqual(['early', 'kept']);
+  });
+
+  test('a backup mount that hangs or is dead prevents neither a start nor a recovery', async () => {
+    const work = workDirectory();
+    const server = await mountFileServer(work);
+    const q1 = await newMachine(work, 'q1', addressOf('q1'));
+    // The machine cannot end while one of its processes waits for the server.
+    onTestFinished(() => void server.kill('SIGKILL'));
+    await q1.run(`quorate init --backup-to ${SHARE}`);
+    await put(q1, 'kept');
+    await drill(q1);
+    await q1.run('systemctl stop quorate');
+    server.kill('SIGSTOP');
+    expect(await q1.run('timeout 300 quorate recover --apply')).toMatch(/has not responded[^]*up to revision 2 from/);
+    server.kill('SIGKILL');
+    // These are the lines of release 0.4.0.
+    await q1.run(`cd /etc/systemd/system/quorate.service.d; rm folders.conf
+      printf 'ProtectSystem=strict\\nReadWritePaths=-/mnt/backup/share/quorate\\n' >>cluster.conf; systemctl daemon-reload`);
+    expect(await q1.attempt('systemctl restart quorate')).toMatchObject({ isOk: false });
+    await q1.run('quorate configure; systemctl reset-failed quorate; timeout 120 systemctl restart quorate');
+    expect(await keysOf(q1)).toEqual(['kept']);
   });
 
   test("S3 credentials reach the unit, and a backup that the service's user cannot write is refused", async () => {

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # `npm run systemd:test [-- FILE... VITEST-OPTION...]`: runs test/systemd, or the given files, in its own network and mount
-# namespaces. Needs root, systemd-nspawn and mmdebstrap.
+# namespaces. Needs root, systemd-nspawn, mmdebstrap and bindfs.
 # QUORATE_ARCHIVE names a release archive; by default, one is built.
 # QUORATE_SYSTEMD_ROOT names the containers' root file system, which is built if it is missing and never changed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-for tool in systemd-nspawn mmdebstrap nsenter ip; do
+for tool in systemd-nspawn mmdebstrap bindfs nsenter ip; do
   command -v "$tool" >/dev/null || { echo "systemd:test needs $tool" >&2; exit 3; }
 done
 [ "$(id -u)" = 0 ] || { echo 'systemd:test needs root' >&2; exit 3; }

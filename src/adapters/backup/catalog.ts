@@ -4,6 +4,7 @@ import { parseClockRecord, type ClockRecord } from './clock-records.ts';
 import type { StoredObject } from './object-store.ts';
 import { generationText, haveSameCluster, parseObjectName, type GenerationName, type RestorePoint } from './names.ts';
 import { parseOriginRecord, type Origin } from './origin.ts';
+import { parseWriterRecord, type WriterRecord } from './writer-record.ts';
 import type { TimeCut } from './time-cut.ts';
 import { elapsedAtIndex, lastTimeMs, timelineOf } from './timeline.ts';
 
@@ -22,6 +23,8 @@ export type StoredClockRecord = ClockRecord & { readonly name: string };
 
 export type StoredOrigin = Origin & { readonly name: string };
 
+export type StoredWriter = WriterRecord & { readonly name: string };
+
 export interface Generation {
   readonly name: GenerationName;
   readonly text: string;
@@ -31,6 +34,7 @@ export interface Generation {
   readonly clockRecords?: readonly StoredClockRecord[];
   /** Members that were restored at different times may each record one. */
   readonly origins?: readonly StoredOrigin[];
+  readonly writers?: readonly StoredWriter[];
 }
 
 /** What a restore reads: a snapshot, and the log that follows it without a gap. */
@@ -50,13 +54,15 @@ interface Found {
   readonly logs: StoredLog[];
   readonly clockRecords: StoredClockRecord[];
   readonly origins: StoredOrigin[];
+  readonly writers: StoredWriter[];
 }
 
 /** Groups the objects into generations, oldest first. */
 export function readCatalog(objects: Iterable<StoredObject>): Generation[] {
   const found = new Map<string, Found>();
   for (const { name, bytes } of objects) {
-    const parsed = parseObjectName(name) ?? parseClockRecord(name) ?? parseOriginRecord(name);
+    const parsed =
+      parseObjectName(name) ?? parseClockRecord(name) ?? parseOriginRecord(name) ?? parseWriterRecord(name);
     if (parsed === undefined) continue;
     const text = generationText(parsed.generation);
     const generation = found.get(text) ?? {
@@ -65,18 +71,21 @@ export function readCatalog(objects: Iterable<StoredObject>): Generation[] {
       logs: [],
       clockRecords: [],
       origins: [],
+      writers: [],
     };
     found.set(text, generation);
     if ('record' in parsed) generation.clockRecords.push({ ...parsed.record, name });
     else if ('origin' in parsed) generation.origins.push({ ...parsed.origin, name });
+    else if ('writer' in parsed) generation.writers.push({ ...parsed.writer, name });
     else if (parsed.kind === 'snapshot') generation.snapshots.push({ name, bytes, end: parsed.end });
     else generation.logs.push({ name, bytes, end: parsed.end, first: parsed.first });
   }
   return [...found]
-    .map(([text, { name, snapshots, logs, clockRecords, origins }]) => ({
+    .map(([text, { name, snapshots, logs, clockRecords, origins, writers }]) => ({
       name,
       text,
       origins,
+      writers,
       snapshots: snapshots.sort((a, b) => a.end.index - b.end.index || a.end.timeMs - b.end.timeMs),
       logs: logs.sort((a, b) => a.first - b.first || a.end.index - b.end.index),
       clockRecords: clockRecords.sort((a, b) => a.index - b.index || a.sequence - b.sequence),
@@ -276,7 +285,7 @@ export function expired(
     return name.number < own.number && snapshots.length > 0;
   });
   return judged.flatMap(({ generation, isOld, hasEndedLongAgo }) => {
-    const { snapshots, logs, clockRecords = [], origins = [], text } = generation;
+    const { snapshots, logs, clockRecords = [], origins = [], writers = [], text } = generation;
     const isOwn = text === generationText(own);
     const countMax = isOwn && rules.keepSnapshots > 0 ? rules.keepSnapshots : Infinity;
     const lastOld = snapshots.findLastIndex(isOld);
@@ -297,8 +306,17 @@ export function expired(
     const isGone = first === undefined && !isOwn && hasEndedLongAgo;
     const isRecordOver = ({ index, kind }: StoredClockRecord): boolean =>
       first === undefined ? isGone : index < first.end.index && !(kind !== 'idle' && hasEarlier);
+    const oldWriters = writers.filter(
+      ({ term }) => isGone || (gone.length > 0 && term < (first?.end.term ?? Infinity)),
+    );
     // The records go last: without them, the remaining stamps would look steady.
-    return [...logs.filter(isOver), ...gone, ...(isGone ? origins : []), ...clockRecords.filter(isRecordOver)];
+    return [
+      ...logs.filter(isOver),
+      ...gone,
+      ...oldWriters,
+      ...(isGone ? origins : []),
+      ...clockRecords.filter(isRecordOver),
+    ];
   });
 }
 

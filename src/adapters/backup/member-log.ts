@@ -15,6 +15,8 @@ export interface AppliedPoint {
 
 export interface BackedUpMember {
   readonly clusterId: bigint;
+  /** The member's ID, unless it is alone, in which case the backup's member list names the writer. */
+  readonly writerId?: bigint | undefined;
   /**
    * Whether this member leads and has applied all entries of earlier terms. Two members may briefly both report this.
    */

@@ -27,6 +27,8 @@ export interface BackupPosition {
   lastLog?: string;
   /** This member has stored the cluster's origin in the generation. */
   hasOrigin?: boolean;
+  /** This member has recorded that it writes in `term`. */
+  hasWriter?: boolean;
   /** Set once a later term has begun: the last state of `term`, beyond which this writer must not stamp. */
   final?: AppliedPoint & Pick<RestorePoint, 'mark'>;
 }

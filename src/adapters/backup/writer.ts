@@ -24,6 +24,7 @@ import { BackupLag } from './lag.ts';
 import { batchesOnDisk, type BackedUpMember } from './member-log.ts';
 import { generationText, objectText, type RestorePoint } from './names.ts';
 import { originText, type Origin } from './origin.ts';
+import { writerRecordText } from './writer-record.ts';
 import { PositionFinder, type BackupPosition } from './position.ts';
 import { RecentEntries } from './recent-entries.ts';
 
@@ -114,7 +115,7 @@ export class BackupWriter {
       snapshot: attempts.add('writing a snapshot'),
       merge: attempts.add('merging small parts'),
       idle: attempts.add('recording the time'),
-      origin: attempts.add('recording the origin'),
+      origin: attempts.add('recording the origin and the writer'),
     };
   }
 
@@ -368,9 +369,11 @@ export class BackupWriter {
       snapshot.failures = 0;
     }
     if (log.failures + snapshot.failures > 0) return;
-    const { origin } = this.#deps;
-    if (origin !== undefined && position.base !== undefined && position.hasOrigin !== true)
-      await this.#whenDue(this.#tasks.origin, 0, () => this.#recordOrigin(position, origin));
+    const { origin, member } = this.#deps;
+    const lacksRecord =
+      (origin !== undefined && !position.hasOrigin) || (!position.hasWriter && member.writerId !== undefined);
+    if (lacksRecord && position.base !== undefined)
+      await this.#whenDue(this.#tasks.origin, 0, () => this.#recordSource(position));
     if (clock.monotonicMs() - this.#stampedMs < mergeMs) idle.failures = 0;
     else await this.#whenDue(idle, 0, () => this.#recordIdleTime(position));
     if (!this.#isListingIncomplete) await this.#whenDue(merge, mergeMs, () => this.#merge(position));
@@ -443,10 +446,16 @@ export class BackupWriter {
     });
   }
 
-  async #recordOrigin(position: BackupPosition, origin: Origin): Promise<void> {
-    const name = `${generationText(position.generation)}/${originText(origin)}`;
-    await this.#deps.archive.write(name, [], this.#stopping.signal);
+  async #recordSource(position: BackupPosition): Promise<void> {
+    const { origin, member, archive } = this.#deps;
+    const { generation, term } = position;
+    if (origin !== undefined && !position.hasOrigin)
+      await archive.write(`${generationText(generation)}/${originText(origin)}`, [], this.#stopping.signal);
     position.hasOrigin = true;
+    const memberId = member.writerId?.toString(16);
+    if (memberId === undefined) return;
+    await archive.write(writerRecordText(generation, { term, memberId }), [], this.#stopping.signal);
+    position.hasWriter = true;
   }
 
   /** The removal of old objects compares the listing with what was written. */

@@ -47,16 +47,24 @@ export function requirePart(name: string): unknown {
 
 /** A URL for `new Worker`: a short module that reads the worker's script from its descriptor and runs it. */
 export function workerPartUrl(name: string): URL {
-  const { path, fd } = partNamed(name);
-  const loader = `
+  return new URL(`data:text/javascript,${encodeURIComponent(loaderOf(name, partNamed(name).fd, quorateParts))}`);
+}
+
+/** The same module for a child process, which inherits `fd` as `childFd`, and has no other part. */
+export function processPart(name: string, childFd: number): { readonly loader: string; readonly fd: number } {
+  return { loader: loaderOf(name, childFd, {}), fd: partNamed(name).fd };
+}
+
+function loaderOf(name: string, fd: number, parts: typeof quorateParts): string {
+  const { path } = partNamed(name);
+  return `
     const { fstatSync, readSync } = process.getBuiltinModule('node:fs');
     const bytes = Buffer.alloc(fstatSync(${fd}).size);
     readSync(${fd}, bytes, 0, bytes.length, 0);
     const run = process.getBuiltinModule('node:vm').runInThisContext(bytes.toString(), ${JSON.stringify(path)});
     const url = ${JSON.stringify(import.meta.url)};
-    await run(process.getBuiltinModule('node:module').createRequire(url), url, ${JSON.stringify(quorateParts)});
+    await run(process.getBuiltinModule('node:module').createRequire(url), url, ${JSON.stringify(parts)});
     //# sourceURL=quorate:${name}`;
-  return new URL(`data:text/javascript,${encodeURIComponent(loader)}`);
 }
 
 function partNamed(name: string): OpenPart {

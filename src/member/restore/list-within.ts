@@ -10,11 +10,12 @@ export async function listWithin(
   url: string,
   idleTimeoutMs: number,
   stopped: AbortSignal = new AbortController().signal,
+  open: typeof openObjectStore = openObjectStore,
 ): Promise<Generation[]> {
   const timeout = new IdleTimeout(new NodeClock(), idleTimeoutMs, stopped);
   const { signal } = timeout;
   const list = async (): Promise<Generation[]> => {
-    const store = await openObjectStore(url);
+    const store = await open(url);
     try {
       signal.throwIfAborted();
       timeout.refresh();

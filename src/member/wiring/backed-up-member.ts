@@ -5,7 +5,7 @@ import type { MemberState } from '../bootstrap/member-state.ts';
 import type { Consensus } from './consensus.ts';
 
 interface Deps {
-  readonly state: Pick<MemberState, 'clusterId' | 'log' | 'store'>;
+  readonly state: Pick<MemberState, 'clusterId' | 'memberId' | 'cluster' | 'log' | 'store'>;
   readonly core: ServerCore;
   readonly snapshots: SnapshotSource;
 }
@@ -16,6 +16,9 @@ export function backedUpMember({ state, core, snapshots }: Deps, consensus: Cons
   const { log, store } = state;
   return {
     clusterId: state.clusterId,
+    get writerId() {
+      return state.cluster.members().length > 1 ? state.memberId : undefined;
+    },
     // A leader that has applied an entry of its own term has applied everything that earlier leaders committed.
     get isLeading() {
       return node.isLeader && loop.appliedTerm === node.term;

@@ -47,6 +47,15 @@ export function healthAt(url: string): Promise<HealthResult> {
   return sendProbe({ ...target, url: `${origin}${pathname === '/' ? PATH : pathname}` });
 }
 
+/** Probes the default URL, and this machine's member if nothing responds there. */
+export async function defaultHealth(url: string): Promise<HealthResult> {
+  const result = await healthAt(url);
+  // Only the text of a failed request begins with the URL.
+  if (!result.text.startsWith(url)) return result;
+  const config = await (await import('./client/local-member.ts')).localConfig();
+  return config === undefined ? result : sendProbe(probeFor(config));
+}
+
 /**
  * Probes the server with this process ID. Its address comes from the flags, variables and configuration file that it
  * was started with.

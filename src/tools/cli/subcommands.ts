@@ -29,8 +29,9 @@ const HEALTH: Subcommand = {
   run: async (output, args) => {
     const { url = HEALTH_URL, 'of-process': pid } = args;
     if ('url' in args && pid !== undefined) output.error('Warning: --url has no effect with --of-process');
-    const { healthAt, healthOfProcess } = await import('./health.ts');
-    const { isHealthy, text } = await (typeof pid === 'number' ? healthOfProcess(pid) : healthAt(String(url)));
+    const { defaultHealth, healthAt, healthOfProcess } = await import('./health.ts');
+    const probe = 'url' in args ? healthAt : defaultHealth;
+    const { isHealthy, text } = await (typeof pid === 'number' ? healthOfProcess(pid) : probe(String(url)));
     if (isHealthy) output.out(text);
     else output.error(text);
     return isHealthy ? 0 : 1;

@@ -125,6 +125,7 @@ export function sharedOptions(options: Options): Options {
 export interface MemberConfig {
   readonly machine: Machine;
   readonly dataDir: string;
+  readonly walDir?: string;
   readonly options: Options;
   readonly hasBackupKey: boolean;
   readonly others: readonly ListedMember[];
@@ -152,6 +153,7 @@ export function configText({ layout, isManaged }: Host, member: MemberConfig): s
   const all = {
     name: machine.name,
     'data-dir': member.dataDir,
+    ...(member.walDir ? { 'wal-dir': member.walDir } : {}),
     ...(keepsAddresses ? only(installed.options, (key) => ADDRESS_KEY.test(key)) : addresses(machine, isManaged)),
     'initial-cluster': [...peers, `${machine.name}=${peerUrl}`].join(','),
     // From the first start on, so that a member that loses its disk never bootstraps an empty cluster.

@@ -9,7 +9,14 @@ import type { ShownSettings } from '../doctor/shown-settings.ts';
 import { differingNames, hiddenSettings, settingsToShow } from './agreement.ts';
 import * as configFile from './config-file.ts';
 import { changeLines, checkChange, needsNewKey, whyDowntime } from './configure-plan.ts';
-import { backupDirOf, isOfCluster, listDestination, probeDestination, requireSharedBackup } from './destination.ts';
+import {
+  backupDirOf,
+  isOfCluster,
+  listDestination,
+  probeDestination,
+  requireSharedBackup,
+  writtenDirs,
+} from './destination.ts';
 import { ensureKey, PUBLIC, readBytes, readText, replaceFile, SECRET } from './files.ts';
 import { locateCluster, requireOriginal, type ClusterAddress } from './identity.ts';
 import { chooseSettings, type Given } from './inputs.ts';
@@ -163,7 +170,13 @@ class Configure {
     const interrupted = record?.config === this.#files().config ? record : undefined;
     // The file may have been edited without a restart.
     const isStale = this.#self !== undefined && differingNames(change.shown, this.#self).length > 0;
-    if (change.lines.length === 0 && interrupted === undefined && !isStale) return 'unchanged';
+    if (change.lines.length === 0 && interrupted === undefined && !isStale) {
+      if (host.allowWrites(writtenDirs(this.#installed)))
+        this.#context.report.say(
+          "Updated the unit, so that a dead backup mount cannot prevent the member's next start.",
+        );
+      return 'unchanged';
+    }
     const runs = this.#self?.state !== undefined || host.isRunning(config.dataDir);
     const downtime = runs ? whyDowntime(this.#view, this.#self) : undefined;
     if (downtime !== undefined && !allowsDowntime)
@@ -188,13 +201,13 @@ class Configure {
     return state;
   }
 
-  #checkBackup({ settings }: Change): void {
+  async #checkBackup({ settings }: Change): Promise<void> {
     const { host, report } = this.#context;
     const [before, url = ''] = [backupUrlOf(this.#installed), backupUrlOf(settings)];
     host.checkPaths(backupDirOf(settings));
-    probeDestination(this.#context, settings);
+    await probeDestination(this.#context, settings);
     if (url === before) return;
-    const listed = listDestination(this.#context, settings);
+    const listed = await listDestination(this.#context, settings);
     if (before === undefined && this.#view !== undefined && requireSharedBackup(this.#view, settings, listed)) return;
     const { clusterId } = this.#cluster;
     if (listed.length > 0 && !listed.some((each) => clusterId !== undefined && isOfCluster(each, clusterId)))
@@ -284,9 +297,9 @@ class Configure {
     const { host } = this.#context;
     const { layout } = host;
     const old = this.#files();
-    const dirOf = (text: string): string | undefined =>
-      backupDirOf({ options: configFile.parseOptions(layout.configFile, text) });
-    if (environment !== old.environment || dirOf(config) !== dirOf(old.config)) host.installService(dirOf(config));
+    const options = configFile.parseOptions(layout.configFile, config);
+    host.allowWrites(writtenDirs({ ...this.#installed, options }));
+    if (environment !== old.environment) host.installService();
     if (environment !== old.environment) replaceFile(layout.environmentFile, environment, SECRET);
     replaceFile(layout.configFile, config, PUBLIC);
   }

@@ -1,16 +1,27 @@
-/** Checks the backup's destination as the service's user and with only the unit's variables: root's own access proves nothing. */
-import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { dirname } from 'node:path';
+/**
+ * Checks the backup's destination as the service's user and with only the unit's variables: root's own access proves nothing.
+ * Only child processes access it, because its mount may hang.
+ */
+import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { DAY_MS, humanDuration } from '#core/base/human-duration.ts';
 import { redactUrl } from '#core/base/redact-url.ts';
 import { clusterTagOf, generationTag, parseGeneration, type GenerationName } from '#adapters/backup/names.ts';
-import { makeDirectory } from './files.ts';
+import type { Installed } from './config-file.ts';
+import type { Owner } from './host.ts';
+import { BACKUP_IDLE_MS } from './read-backup.ts';
+import { commandAs } from './service-user.ts';
 import { backupUrlOf, type SettingsChoice } from './settings.ts';
 import { Refusal, type Context } from './steps.ts';
 import { labelOf, type ClusterView } from './view.ts';
 
-const OUTPUT_BYTES_MAX = 256 * 1024 ** 2;
+/** A folder that root cannot give to the service would be in its way. */
+const MAKE_FOR_OWNER = 'mkdir -m 700 "$0" && { chown -h "$1" "$0" || rmdir "$0"; }';
+
+interface Exited {
+  readonly out: string;
+  readonly problem?: string;
+}
 
 export interface ListedSnapshot {
   readonly generation: GenerationName;
@@ -22,23 +33,29 @@ export function backupDirOf(settings: SettingsChoice): string | undefined {
   return url?.startsWith('file:') === true ? fileURLToPath(url) : undefined;
 }
 
-export function probeDestination(context: Context, settings: SettingsChoice): void {
+export function writtenDirs({ config, options }: Pick<Installed, 'config' | 'options'>): string[] {
+  return [config.dataDir, config.walDir, backupDirOf({ options }) ?? []].flat();
+}
+
+export async function probeDestination(context: Context, settings: SettingsChoice): Promise<void> {
   const user = context.host.serviceUser();
   const dir = backupDirOf(settings);
-  try {
-    // A missing parent usually is an unmounted volume.
-    if (dir !== undefined && existsSync(dirname(dir))) makeDirectory(dir, 0o700, user);
-  } catch {
-    // A file server may deny root what it allows the service. The probe decides.
+  if (dir !== undefined) {
+    // Not its parent, which usually is missing because a volume is not mounted. After a failure, the probe decides.
+    await run(context, settings, user, ['mkdir', '-m', '700', dir]);
+    if (user !== undefined) {
+      await run(context, settings, undefined, ['sh', '-c', MAKE_FOR_OWNER, dir, `${user.uid}:${user.gid}`]);
+      context.host.checkPaths((await run(context, settings, user, ['realpath', dir])).out.trim());
+    }
   }
   if (settings.environment?.['AWS_SESSION_TOKEN'] !== undefined)
     context.report.warn('AWS_SESSION_TOKEN will expire, and the backup will then fail');
-  const { problem } = runBackups(context, settings, '--probe');
+  const { problem } = await runBackups(context, settings, '--probe');
   if (problem !== undefined) throw new Error(`the member's user cannot write the backup: ${problem}`);
 }
 
-export function listDestination(context: Context, settings: SettingsChoice): ListedSnapshot[] {
-  const { out, problem } = runBackups(context, settings, '--write-out=json');
+export async function listDestination(context: Context, settings: SettingsChoice): Promise<ListedSnapshot[]> {
+  const { out, problem } = await runBackups(context, settings, '--write-out=json');
   if (problem?.includes('no backup found') === true) return [];
   if (problem !== undefined) throw new Error(`the member's user cannot list the backup: ${problem}`);
   return (JSON.parse(out) as { generation: string; from: string }[]).flatMap((line) => {
@@ -76,10 +93,30 @@ export function requireSharedBackup(
   return found !== undefined;
 }
 
-function runBackups({ host }: Context, settings: SettingsChoice, option: string): { out: string; problem?: string } {
-  const [command, ...args] = [...host.program, 'backups', backupUrlOf(settings) ?? '', option];
+function runBackups(context: Context, settings: SettingsChoice, option: string): Promise<Exited> {
+  const { host } = context;
+  return run(context, settings, host.serviceUser(), [...host.program, 'backups', backupUrlOf(settings) ?? '', option]);
+}
+
+/** Rejects only at the timeout, without waiting for the child's end. */
+function run(context: Context, settings: SettingsChoice, user: Owner | undefined, words: string[]): Promise<Exited> {
+  const timeoutMs = Math.min(Math.max(context.timeoutMs, BACKUP_IDLE_MS), DAY_MS);
+  const [file, args, ids] = commandAs(user, words);
   const env = { PATH: process.env['PATH'], ...settings.environment };
-  const options = { ...host.serviceUser(), env, cwd: '/', encoding: 'utf8', maxBuffer: OUTPUT_BYTES_MAX } as const;
-  const { status, stdout: out, stderr, error } = spawnSync(command, args, options);
-  return status === 0 ? { out } : { out, problem: error?.message ?? stderr.trim().replace(/^Error: /, '') };
+  const child = spawn(file, args, { ...ids, env, cwd: '/', stdio: ['ignore', 'pipe', 'pipe'] });
+  let [out, errors] = ['', ''];
+  child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (errors += text));
+  child.on('error', ({ message }) => (errors += message));
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      child.kill('SIGKILL');
+      const url = redactUrl(backupUrlOf(settings) ?? '');
+      reject(new Error(`${url} has not responded for ${humanDuration(timeoutMs)}: check its mount or its server`));
+    }, timeoutMs);
+    child.on('close', (status) => {
+      clearTimeout(timer);
+      resolve(status === 0 ? { out } : { out, problem: errors.trim().replace(/^Error: /, '') });
+    });
+  });
 }

@@ -27,7 +27,9 @@ export function folderHost(dir: string, program: readonly string[], report: Repo
     logHint: "read the member's log",
     serviceUser: () => undefined,
     checkPaths: () => {},
+    checkRights: () => {},
     installService: () => {},
+    allowWrites: () => false,
     installRenewalTimer: () =>
       report.note(
         `No timer renews the certificates. Run daily: ${commandOf('certs', 'renew', '--if-due', '--dir', dir)}`,

@@ -4,6 +4,8 @@ import { join } from 'node:path';
 export interface Owner {
   readonly uid: number;
   readonly gid: number;
+  /** Supplementary groups. */
+  readonly groups?: readonly number[];
 }
 
 export interface Layout {
@@ -34,10 +36,13 @@ export interface Host {
   readonly logHint: string;
   /** Creates the service's user if it is missing. undefined: the member runs as the current user. */
   serviceUser(): Owner | undefined;
-  /** Throws if the service could not see the program or the backup's folder. */
-  checkPaths(backupDir: string | undefined): void;
-  /** `backupDir`: a folder that the service must be able to write. */
-  installService(backupDir: string | undefined): void;
+  /** Throws if the unit hides the program or one of these folders. It does not access them, because a mount may hang. */
+  checkPaths(...dirs: readonly (string | undefined)[]): void;
+  /** Throws if the service's user could not reach the program, its configuration, or these local folders. */
+  checkRights(dirs: readonly string[]): void;
+  installService(): void;
+  /** Lets the service write these folders from its next start on. Returns whether that changed its unit. */
+  allowWrites(dirs: readonly string[]): boolean;
   installRenewalTimer(): void;
   /** Starts the member now and at boot. Does not wait until it serves. */
   start(): void;

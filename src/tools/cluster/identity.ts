@@ -4,10 +4,13 @@ import { DataDirectory } from '#member/bootstrap/directory/data-directory.ts';
 import type { KnownCluster } from '#member/bootstrap/repair/known-peers.ts';
 import { readInstalled, type Installed } from './config-file.ts';
 import type { Host } from './host.ts';
+import { urlOf } from './machine.ts';
 import { acceptsConnections } from './preflight.ts';
 import { readRecord } from './record.ts';
 import { Refusal, type Context } from './steps.ts';
-import { endpointsOf, labelOf, type ClusterApi, type ClusterView, type ListedMember } from './view.ts';
+import { endpointsOf, labelOf, type ClusterApi, type ClusterView, type ListedMember, type MemberView } from './view.ts';
+
+const ON_EVERY_MACHINE = /^(?:|0\.0\.0\.0|::1?|localhost|127\..*)$/;
 
 export interface ClusterAddress {
   readonly endpoints: readonly string[];
@@ -47,10 +50,10 @@ export async function memberEndpoints(api: ClusterApi, installed: Installed): Pr
 
 /** undefined if `member` is the one that this machine has. */
 export async function whyNotOwn(
-  host: Host,
+  context: Context,
   installed: Installed,
   view: ClusterView,
-  member: ListedMember,
+  member: MemberView,
 ): Promise<string | undefined> {
   const { machine, peerUrl } = installed;
   if (!member.peerUrls.includes(peerUrl)) return `${labelOf(member)} is not at ${peerUrl}`;
@@ -58,12 +61,41 @@ export async function whyNotOwn(
   const [memberId, clusterId] = [known?.memberId.toString(16), known?.clusterId.toString(16)];
   if (known !== undefined && (memberId !== member.id || clusterId !== view.clusterId))
     return `the data here is that of member ${memberId} of cluster ${clusterId}`;
-  return (await host.hasAddress(machine.address)) ? undefined : `${machine.address} is not an address of this machine`;
+  const isHere = (await hasOwnAddress(context.host, installed)) || (await servesHere(context, installed, member));
+  return isHere ? undefined : `${machine.address} is not an address of this machine`;
+}
+
+/** Whether the data here is that member's, or a copy of it. */
+export function hasDataOf(installed: Installed, { clusterId }: ClusterView, { id }: ListedMember): boolean {
+  const known = knownCluster(installed);
+  return known?.memberId.toString(16) === id && known.clusterId.toString(16) === clusterId;
+}
+
+/** Behind NAT, the machine has only the address at which the member listens. */
+async function hasOwnAddress(host: Host, { machine, config }: Installed): Promise<boolean> {
+  const listening = config.listenPeerUrls.flatMap((url) =>
+    url.kind === 'tcp' && !ON_EVERY_MACHINE.test(url.host) ? url.host : [],
+  );
+  return (await Promise.all([machine.address, ...listening].map((address) => host.hasAddress(address)))).includes(true);
+}
+
+/** For a member that listens on all interfaces. A clone may run too, but another process then responds at the advertised URL. */
+async function servesHere(context: Context, { config }: Installed, { id, state }: MemberView): Promise<boolean> {
+  const local = config.listenClientUrls.find((url) => url.kind === 'tcp' && ON_EVERY_MACHINE.test(url.host));
+  if (local?.kind !== 'tcp' || !context.host.isRunning(config.dataDir)) return false;
+  const here = await context
+    .connect()
+    .state(urlOf('127.0.0.1', local.port))
+    .catch(() => undefined);
+  if (here?.memberId !== id) return false;
+  // Some routers do not lead a machine back to its own public address.
+  if (state === undefined) return here.isServing;
+  return here.startedSeconds !== undefined && here.startedSeconds === state.startedSeconds;
 }
 
 /** Whether the files describe another machine's member, as on a clone. A member that runs here may be behind NAT. */
-export async function isCopied(host: Host, { machine, config }: Installed): Promise<boolean> {
-  return !host.isRunning(config.dataDir) && !(await host.hasAddress(machine.address));
+export async function isCopied(host: Host, installed: Installed): Promise<boolean> {
+  return !host.isRunning(installed.config.dataDir) && !(await hasOwnAddress(host, installed));
 }
 
 /** A copy must not start beside its original, whose health would also pass for its own. */

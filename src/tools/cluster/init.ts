@@ -6,18 +6,16 @@
 import { randomUUID } from 'node:crypto';
 import { redactUrl } from '#core/base/redact-url.ts';
 import { messageOf } from '#core/base/thrown.ts';
-import { listWithin } from '#member/restore/list-within.ts';
 import { hasData } from './files.ts';
 import { requireOriginal } from './identity.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { checkDiskSpace, checkNotDialed, checkPorts } from './preflight.ts';
+import { listGenerations } from './read-backup.ts';
 import { readRecord, writeRecord } from './record.ts';
 import { backupUrlOf } from './settings.ts';
 import type { Setup } from './setup.ts';
 import { checkStaging } from './staging.ts';
 import { briefly, observeQuorum, retry, runSteps, type Step } from './steps.ts';
-
-const LIST_TIMEOUT_MS = 60_000;
 
 /** Creates the data directory of a cluster with one member. */
 export type Bootstrap = (dataDir: string, name: string, peerUrl: string, token: string) => Promise<void>;
@@ -47,6 +45,7 @@ export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
   await checkNotDialed(machine);
   return runSteps(context, `Creating a cluster with the member ${machine.name} at ${clientUrlOf(machine)}.`, [
     ...setup.backupSteps(() => checkNewBackup(setup)),
+    ...setup.walSteps(),
     setup.certificatesStep(),
     {
       name: 'Write the configuration',
@@ -102,6 +101,6 @@ function checkMachine({ context, machine, installed, dataDir }: Setup): boolean 
 /** An empty cluster would become the newest state of an existing backup. */
 async function checkNewBackup({ settings }: Setup): Promise<void> {
   const url = backupUrlOf(settings) ?? '';
-  if ((await listWithin(url, LIST_TIMEOUT_MS)).length === 0) return;
+  if ((await listGenerations(url)).length === 0) return;
   throw new Error(`${redactUrl(url)} holds a backup: restore it with \`quorate recover\`, or give another --backup-to`);
 }

@@ -60,6 +60,7 @@ export function warnOfOwnKeys({ context, planned }: Setup, given: Given): void {
   const keys = unmetKeys(given.options, planned.options).map(safeText);
   if (keys.length > 0)
     context.report.warn(`this command chooses these settings itself, and does not apply them: ${keys.join(', ')}`);
+  if (keys.includes('wal-dir')) context.report.warn('for a separate WAL directory, give --wal-dir');
 }
 
 /** Call at the end. A command that finds its member set up leaves the files as they are. */

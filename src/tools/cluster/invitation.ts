@@ -59,7 +59,8 @@ export function saveInvitation(path: string, invitation: Invitation): void {
 function hasKeys(path: string, { caKey, backupKey }: ClusterSettings): boolean {
   try {
     const { settings } = parseInvitation(readText(path) ?? '');
-    return settings.caKey === caKey && settings.backupKey === backupKey;
+    // An invitation from before the cluster had a backup holds no key that the new one lacks.
+    return settings.caKey === caKey && (settings.backupKey ?? backupKey) === backupKey;
   } catch {
     return false;
   }

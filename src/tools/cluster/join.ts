@@ -97,6 +97,7 @@ class Join {
     const clears = !ownsData && (setup.installed !== undefined || hasData(setup.dataDir));
     return [
       ...setup.backupSteps(() => this.#checkBackup()),
+      ...setup.walSteps(),
       ...(clears ? [{ name: 'Set the old data aside', run: () => this.#clear() }] : []),
       setup.certificatesStep(),
       ...(lost === undefined ? [] : [{ name: `Remove ${labelOf(lost)}`, run: () => this.#removeLost() }]),
@@ -120,9 +121,9 @@ class Join {
     );
   }
 
-  #checkBackup(): void {
+  async #checkBackup(): Promise<void> {
     const { context, settings } = this.#setup;
-    if (!requireSharedBackup(this.#view, settings, listDestination(context, settings)))
+    if (!requireSharedBackup(this.#view, settings, await listDestination(context, settings)))
       context.report.warn('the cluster has written no backup to look for here: check it later with `quorate doctor`');
   }
 

@@ -1,7 +1,6 @@
 /** `leave`: removes a running member without an election, and keeps its data. */
 import { readInstalled, type Installed } from './config-file.ts';
-import type { Host } from './host.ts';
-import { whyNotOwn, type ClusterAddress } from './identity.ts';
+import { hasDataOf, whyNotOwn, type ClusterAddress } from './identity.ts';
 import { whyNotRemove } from './quorum.ts';
 import { readRecord, writeRecord } from './record.ts';
 import { briefly, observeQuorum, Refusal, retry, runSteps, type Context, type Step } from './steps.ts';
@@ -29,14 +28,16 @@ export function findMember({ members }: ClusterView, who: Leaver): MemberView | 
 }
 
 /** Resolves to this machine's member, if that is the one that leaves. */
-async function ownLeaver(host: Host, view: ClusterView, who: Leaver): Promise<Installed | undefined> {
+async function ownLeaver(context: Context, view: ClusterView, who: Leaver): Promise<Installed | undefined> {
+  const { host } = context;
   const installed = typeof who === 'string' ? readInstalled(host.layout) : who;
   const member = findMember(view, who);
   if (installed === undefined) return undefined;
   if (member !== undefined) {
-    const reason = await whyNotOwn(host, installed, view, member);
+    const reason = await whyNotOwn(context, installed, view, member);
     if (reason === undefined) return installed;
-    if (typeof who === 'string') return undefined;
+    // Neither a removed member nor its copy should start again.
+    if (typeof who === 'string') return hasDataOf(installed, view, member) ? installed : undefined;
     throw new Refusal(
       `${labelOf(member)} may be another machine's member, because ${reason}. ` +
         `To remove it wherever it runs, give --name ${member.id}`,
@@ -57,7 +58,7 @@ export async function leave(context: Context, { endpoints, clusterId }: ClusterA
   const { host } = context;
   const api = context.connect();
   let view = await retry(briefly(context), () => observeQuorum(api, endpoints, clusterId));
-  const own = await ownLeaver(host, view, who);
+  const own = await ownLeaver(context, view, who);
   const member = findMember(view, who);
   const remaining = [...endpointsOf(view.members.filter((each) => each !== member)), ...endpoints];
   // An obstacle may pass, because no member serves during a change of leader.

@@ -14,6 +14,7 @@ import { asidePath, hasData, treeBytes } from './files.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { requireNoQuorum } from './own-member.ts';
 import { acceptsConnections, checkDiskSpace, checkPorts } from './preflight.ts';
+import { BACKUP_IDLE_MS } from './read-backup.ts';
 import { readRecord, writeRecord, type RecoverRecord } from './record.ts';
 import {
   BACKUP,
@@ -226,7 +227,8 @@ async function recoverAnew(
         .catch((error: unknown) => context.report.warn(messageOf(error))),
   });
   await runSteps(context, `Recovering from ${source} as a new cluster with the member ${machine.name}.`, [
-    ...setup.backupSteps().map(warnOnly),
+    ...setup.backupSteps(undefined, BACKUP_IDLE_MS).map(warnOnly),
+    ...setup.walSteps(),
     { name: 'Restore into a new directory', run: restore },
     setup.certificatesStep(),
     { name: 'Write the configuration, and set the old data aside', run: replaceData },

@@ -1,5 +1,6 @@
 /** The decisions of `recover`: which state to start from, and whether the old cluster is gone. */
 import type { Growth } from '#adapters/backup/branches.ts';
+import { lastRestorePoint } from '#adapters/backup/catalog.ts';
 import { clusterTagOf } from '#adapters/backup/names.ts';
 import { labelOf, type ListedMember } from './view.ts';
 
@@ -13,7 +14,7 @@ export interface Candidate {
   readonly revision: number | undefined;
   /** At the end of a directory's log. Another leader may have given the uncommitted revisions to other writes. */
   readonly lastRevision?: number | undefined;
-  /** The end of its cluster's ID, as in the names of generations. A snapshot file has none. */
+  /** The end of its cluster's ID, as in the names of generations. For a snapshot file, that of the cluster that it would replace. */
   readonly clusterTag?: string | undefined;
   /** What it holds, or why it cannot be read. */
   readonly detail: string;
@@ -77,11 +78,14 @@ export function recoveryObstacles(others: readonly OldVoter[], gone: readonly st
   ];
 }
 
-/** A listing names the writer's cluster, but not its leader. `voters` are those of the replaced cluster. */
+/** `voters` are those of the replaced cluster. Earlier releases do not record which of them writes. */
 export function growthText({ generation, kind }: Growth, voters: readonly ListedMember[]): string {
   const names = kind === 'replaced' ? ` (${[...new Set(voters.map(labelOf))].join(', ')})` : '';
+  const writerId = generation.writers?.find(({ term }) => term === lastRestorePoint(generation)?.term)?.memberId;
+  const writer =
+    writerId === undefined ? '' : ` through its leader ${voters.find(({ id }) => id === writerId)?.name || writerId}`;
   return (
     `the cluster whose ID ends in ${clusterTagOf(generation.name)}${names} still writes generation ${generation.text} ` +
-    'of the backup, so it has a quorum: reconnect to it, or stop its members'
+    `of the backup${writer}, so it has a quorum: reconnect to it, or stop its members`
   );
 }

@@ -1,15 +1,18 @@
 /** Sets up a member's files and service. `init`, `join` and `recover` share these steps. */
+import { dirname } from 'node:path';
 import { DAY_MS } from '#core/base/human-duration.ts';
 import { Authority, hostsOf, isSameKey, newKey } from './authority.ts';
 import { checkConfig, configText, parseOptions, readInstalled, warningLines, type Installed } from './config-file.ts';
-import { backupDirOf, probeDestination } from './destination.ts';
+import { backupDirOf, probeDestination, writtenDirs } from './destination.ts';
 import * as files from './files.ts';
 import { pairOf, ROLES } from './host.ts';
 import { clientUrlOf, subjectOf, type Machine } from './machine.ts';
+import { realPathOf } from './program.ts';
 import { backupKeyIdOf, backupUrlOf, environmentText, type ClusterSettings } from './settings.ts';
 import { withStaging, type Staging } from './staging.ts';
 import { observeQuorum, Refusal, retry, type Context, type Step } from './steps.ts';
 import type { ClusterView, Credentials, ListedMember } from './view.ts';
+import { chooseWalDir, isWalOutside, prepareWalDir, setAside } from './wal-directory.ts';
 
 export class Setup {
   readonly context: Context;
@@ -20,21 +23,22 @@ export class Setup {
   /** The configuration that the command would write, without the peers. */
   readonly planned: Pick<Installed, 'config' | 'options'>;
   readonly dataDir: string;
+  /** Empty: at its default place. */
+  readonly walDir: string;
   readonly #authority: Authority;
 
   /** Changes nothing. Throws if the settings are invalid, or would replace a key. */
-  constructor(context: Context, machine: Machine, settings: ClusterSettings) {
+  constructor(context: Context, machine: Machine, settings: ClusterSettings, walDir?: string) {
     this.context = context;
     this.machine = machine;
     this.settings = settings;
     this.installed = readInstalled(context.host.layout);
     this.dataDir = this.installed?.config.dataDir ?? context.host.layout.dataDir;
     this.#authority = new Authority(settings.caCertificates, settings.caKey);
-    if (this.installed?.options['wal-dir'])
-      throw new Error(
-        `${context.host.layout.configFile} sets a separate wal-dir, which this command does not support: follow docs/operations.md`,
-      );
-    context.host.checkPaths(backupDirOf(settings));
+    this.walDir = chooseWalDir(this.dataDir, this.installed, walDir);
+    const walDirs = this.walDir === '' ? [] : [this.walDir, realPathOf(this.walDir)];
+    context.host.checkPaths(backupDirOf(settings), ...walDirs);
+    context.host.checkRights(walDirs.map(dirname));
     this.#checkKeys();
     this.#checkClock();
     const [path, text] = [context.host.layout.configFile, this.#configText([])];
@@ -53,12 +57,18 @@ export class Setup {
   }
 
   /** No step if there is no backup. `check` runs once the destination is known to be writable. */
-  backupSteps(check: Step['run'] = () => {}): Step[] {
-    const run: Step['run'] = () => {
-      probeDestination(this.context, this.settings);
+  backupSteps(check: Step['run'] = () => {}, timeoutMs: number = this.context.timeoutMs): Step[] {
+    const run: Step['run'] = async () => {
+      await probeDestination({ ...this.context, timeoutMs }, this.settings);
       return check();
     };
     return backupUrlOf(this.settings) === undefined ? [] : [{ name: 'Check the backup destination', run }];
+  }
+
+  /** No step if the WAL is in the data directory. */
+  walSteps(): Step[] {
+    const run = (): void => prepareWalDir(this, this.context.host.serviceUser());
+    return isWalOutside(this) ? [{ name: 'Prepare the WAL directory', run }] : [];
   }
 
   certificatesStep(): Step {
@@ -69,24 +79,25 @@ export class Setup {
   writeConfiguration(others: readonly ListedMember[]): void {
     const { host } = this.context;
     const { environment } = this.settings;
-    host.installService(backupDirOf(this.settings));
+    host.installService();
+    host.allowWrites(writtenDirs(this.planned));
     host.installRenewalTimer();
     if (Object.keys(environment).length > 0)
       files.replaceFile(host.layout.environmentFile, environmentText(environment), files.SECRET);
     files.replaceFile(host.layout.configFile, this.#configText(others), files.PUBLIC);
   }
 
-  /** Stops the member, and moves its data directory to a new name. */
+  /** Stops the member, and moves its data directory and its WAL to new names. */
   async setDataAside(path: string = files.asidePath(this.dataDir)): Promise<void> {
-    await this.context.host.stop(this.dataDir);
-    if (!files.hasData(this.dataDir)) return;
-    files.rename(this.dataDir, path);
-    this.context.report.note(`The old data is kept in ${path}`);
+    const { host, report } = this.context;
+    await host.stop(this.dataDir);
+    const kept = setAside(this, path, host.serviceUser());
+    if (kept.length > 0) report.note(`The old data is kept in ${kept.join(' and ')}`);
   }
 
   /** For a command that creates the data directory. */
   withStaging<T>(body: (staging: Staging) => Promise<T>): Promise<T> {
-    return withStaging(this.dataDir, this.context.host.serviceUser(), body);
+    return withStaging(this, this.context.host.serviceUser(), body);
   }
 
   /** Resolves once this member serves. */
@@ -128,10 +139,10 @@ export class Setup {
   }
 
   #configText(others: readonly ListedMember[]): string {
-    const { machine, dataDir, installed, settings } = this;
+    const { machine, dataDir, walDir, installed, settings } = this;
     const hasBackupKey = settings.backupKey !== undefined;
     const { options } = settings;
-    return configText(this.context.host, { machine, dataDir, installed, others, options, hasBackupKey });
+    return configText(this.context.host, { machine, dataDir, walDir, installed, others, options, hasBackupKey });
   }
 
   async #writeCertificates(): Promise<void> {

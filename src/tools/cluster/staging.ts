@@ -7,8 +7,10 @@
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { messageOf } from '#core/base/thrown.ts';
+import type { DirectoryPaths } from '#core/ports/directory-access.ts';
 import { handOver, hasData, makeDirectory, rename } from './files.ts';
 import type { Owner } from './host.ts';
+import { installWal } from './wal-directory.ts';
 
 const PRIVATE = 0o700;
 /** The only entry that is ever deleted, so no operator's copy should have this name. */
@@ -27,10 +29,11 @@ export function stagingPathOf(dataDir: string): string {
 
 /** `user` is undefined if the member runs as the current user. */
 export async function withStaging<T>(
-  dataDir: string,
+  paths: DirectoryPaths,
   user: Owner | undefined,
   body: (staging: Staging) => Promise<T>,
 ): Promise<T> {
+  const { dataDir } = paths;
   const path = stagingPathOf(dataDir);
   makeDirectory(dirname(dataDir), PRIVATE, user);
   checkStaging(dataDir);
@@ -39,6 +42,7 @@ export async function withStaging<T>(
   const dir = join(parent, CONTENT);
   const clear = (): void => fs.rmSync(dir, { recursive: true, force: true });
   const install = (): void => {
+    installWal(dir, paths, user);
     handOver(dir, user);
     rename(dir, dataDir);
   };

@@ -2,26 +2,22 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
-import { PUBLIC, replaceFile, writeFile } from './files.ts';
-import { SYSTEM_LAYOUT, type Host, type Owner } from './host.ts';
+import { PUBLIC, readText, replaceFile, writeFile } from './files.ts';
+import { shellWord, SYSTEM_LAYOUT, type Host, type Owner } from './host.ts';
 import { hasAddress, isRunning } from './local-machine.ts';
 import { realPathOf, variablesOf } from './program.ts';
-import { isHiddenFromService, MEMBER_UNIT, memberDropIn, RENEWAL_TIMER, renewalUnit, SERVICE_USER } from './units.ts';
+import { expectedServiceUser, findServiceUser, firstClosedTo, SERVICE_UID, SERVICE_USER } from './service-user.ts';
+import { foldersDropIn, isHiddenFromService, MEMBER_UNIT, memberDropIn, RENEWAL_TIMER, renewalUnit } from './units.ts';
 
 const UNIT_DIR = '/etc/systemd/system';
 const UNIT = 'quorate.service';
 const TIMER = 'quorate-certs.timer';
-/** A backup folder on a shared file system needs the same ID on every machine. */
-const SERVICE_UID = '2379';
 const RESTARTS_MAX = 3;
-
-export function hasSystemd(): boolean {
-  return process.getuid?.() === 0 && existsSync('/run/systemd/system');
-}
 
 export function systemdHost(program: readonly string[]): Host {
   const layout = SYSTEM_LAYOUT;
   const restarts = (): number => Number(run('systemctl', 'show', '--value', '--property=NRestarts', UNIT));
+  const programPaths = program.filter((word) => isAbsolute(word)).flatMap((path) => [realPathOf(path), path]);
   let restartsAtStart = 0;
   const resume = (): void => {
     run('systemctl', 'start', '--no-block', UNIT);
@@ -33,18 +29,18 @@ export function systemdHost(program: readonly string[]): Host {
     isManaged: true,
     logHint: 'see `journalctl -u quorate`',
     serviceUser,
-    checkPaths: (backupDir) => {
-      const paths = [...program, backupDir ?? ''].filter((word) => isAbsolute(word));
-      const hidden = [...paths, ...paths.map(realPathOf)].find(isHiddenFromService);
+    checkPaths: (...dirs) => {
+      const hidden = [...programPaths, ...dirs].find((path = '') => isHiddenFromService(path));
       if (hidden !== undefined)
         throw new Error(`the service cannot see ${hidden}: use a folder such as /opt/quorate or /mnt/backup/quorate`);
     },
-    installService: (backupDir) => {
+    checkRights: (dirs) => checkRights([...programPaths, layout.pkiDir, ...dirs]),
+    allowWrites,
+    installService: () => {
       ensureUnit(UNIT, MEMBER_UNIT);
       const dropIn = memberDropIn(
         [...program, `--config-file=${layout.configFile}`],
         layout.environmentFile,
-        backupDir,
         variablesOf(program, process.env),
       );
       replaceFile(join(UNIT_DIR, `${UNIT}.d`, 'cluster.conf'), dropIn, PUBLIC);
@@ -76,16 +72,31 @@ export function systemdHost(program: readonly string[]): Host {
   };
 }
 
+function checkRights(paths: readonly string[]): void {
+  const closed = firstClosedTo(expectedServiceUser(), paths);
+  if (closed === undefined) return;
+  throw new Error(`the user ${SERVICE_USER} has no access to ${closed}: run \`chmod a+rX ${shellWord(closed)}\``);
+}
+
+function allowWrites(dirs: readonly string[]): boolean {
+  // systemd applies it after cluster.conf, and before the operator's override.conf.
+  const path = join(UNIT_DIR, `${UNIT}.d`, 'folders.conf');
+  const isChanged = readText(path) !== foldersDropIn(dirs);
+  replaceFile(path, foldersDropIn(dirs), PUBLIC);
+  run('systemctl', 'daemon-reload');
+  return isChanged;
+}
+
 /** Keeps a unit that the operator has installed or edited. */
 function ensureUnit(name: string, text: string): void {
   if (!existsSync(join(UNIT_DIR, name))) writeFile(join(UNIT_DIR, name), text, PUBLIC);
 }
 
 function serviceUser(): Owner {
-  if (attempt('id', '-u', SERVICE_USER) === undefined) {
-    const id = attempt('getent', 'passwd', SERVICE_UID) === undefined ? `--uid=${SERVICE_UID}` : '--system';
-    run('useradd', id, '--user-group', '--no-create-home', '--shell=/usr/sbin/nologin', SERVICE_USER);
-  }
+  const found = findServiceUser();
+  if (found !== undefined) return found;
+  const id = attempt('getent', 'passwd', String(SERVICE_UID)) === undefined ? `--uid=${SERVICE_UID}` : '--system';
+  run('useradd', id, '--user-group', '--no-create-home', '--shell=/usr/sbin/nologin', SERVICE_USER);
   return { uid: Number(run('id', '-u', SERVICE_USER)), gid: Number(run('id', '-g', SERVICE_USER)) };
 }
 

@@ -1,7 +1,5 @@
 /** The texts of the systemd units. */
 
-export const SERVICE_USER = 'quorate';
-
 /** The effect of the unit's ProtectHome and PrivateTmp. */
 export function isHiddenFromService(path: string): boolean {
   return /^\/(?:root|home|run\/user|tmp|var\/tmp)(?:\/|$)/.test(path);
@@ -30,8 +28,7 @@ LimitNOFILE=65536
 OOMScoreAdjust=-900
 
 NoNewPrivileges=yes
-ProtectSystem=strict
-ReadWritePaths=-/mnt/backup/quorate
+ProtectSystem=full
 ProtectHome=yes
 PrivateTmp=yes
 PrivateDevices=yes
@@ -73,7 +70,6 @@ ExecStart=${commandLine([...program, 'certs', 'renew', '--if-due'])}
 export function memberDropIn(
   command: readonly string[],
   environmentFile: string,
-  backupDir?: string,
   variables: readonly string[] = [],
 ): string {
   return [
@@ -82,9 +78,18 @@ export function memberDropIn(
     `ExecStart=${commandLine(command)}`,
     ...variables.map((variable) => `Environment=${quoted(variable)}`),
     `EnvironmentFile=-${environmentFile}`,
-    ...(backupDir === undefined ? [] : [`ReadWritePaths=${quoted(`-${backupDir}`)}`]),
     '',
   ].join('\n');
+}
+
+/**
+ * systemd fails a start if a path in ReadWritePaths is on a dead mount, so only folders that ProtectSystem=full covers are
+ * listed. This also overrides the unit of release 0.4.0, which lists the backup's.
+ */
+export function foldersDropIn(dirs: readonly string[]): string {
+  const covered = dirs.filter((dir) => /^\/(?:usr|etc|boot|efi)\//.test(dir));
+  const paths = ['', ...covered.map((dir) => quoted(`-${dir}`))].map((path) => `ReadWritePaths=${path}`);
+  return ['[Service]', 'ProtectSystem=full', ...paths, ''].join('\n');
 }
 
 function commandLine(words: readonly string[]): string {

@@ -35,6 +35,8 @@ export interface MemberState extends MemberStatus {
   readonly settings?: ShownSettings | undefined;
   /** The time of the backup's newest snapshot, if this member writes the backup and has one. */
   readonly backupSnapshotMs?: number | undefined;
+  /** When its process started, in Unix seconds. undefined if its metrics cannot be read. */
+  readonly startedSeconds?: number | undefined;
   /** The types of the cluster's active alarms. */
   readonly alarms?: readonly string[];
 }
@@ -58,6 +60,7 @@ export interface ClusterApi {
   /** Examines the cluster with this ID, or else that of the first endpoint that responds. Rejects if none does. */
   observe(endpoints: readonly string[], clusterId?: string): Promise<ClusterView>;
   status(url: string): Promise<MemberStatus>;
+  state(url: string): Promise<MemberState>;
   /** Of the certificate that the member presents there. undefined if there is none. */
   certificateExpiresMs(url: string): Promise<number | undefined>;
   /** Rejects unless a peer port accepts this API's certificate from this machine. */

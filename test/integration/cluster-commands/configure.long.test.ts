@@ -20,7 +20,8 @@ test('configure adds a backup, from which recover takes an earlier revision', { 
   writer.start();
   await vi.waitFor(() => expect(writer.revision).toBeGreaterThan(5), WAIT_MS);
   await writer.stop();
-  await q2.run('join', await q1.invite(q2));
+  await q2.run('join', await q1.invite(q2), `--wal-dir=${work}/wal`);
+  await vi.waitFor(() => expect(globSync('backup/*/writer-*', { cwd: work })).not.toEqual([]), WAIT_MS);
   const isBackedUp = (name: string): boolean => Number(/log-\d+-\d+-\d+-(\d+)/.exec(name)?.[1]) > 5;
   await vi.waitFor(() => expect(globSync('backup/*/log-*', { cwd: work }).some(isBackedUp)).toBe(true), WAIT_MS);
 
@@ -28,4 +29,5 @@ test('configure adds a backup, from which recover takes an earlier revision', { 
   const { out } = await q2.run('recover', '--at-revision=3', '--apply', '--gone=q1');
   expect(out).toContain('up to revision 3 from backup');
   await q2.ready();
+  expect(globSync('wal/**/*.wal', { cwd: work })).toHaveLength(2);
 });

@@ -7,8 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished } from 'vitest';
+import { shellWord } from '#tools/cluster/host.ts';
 import { freePorts } from '../../support/free-port.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
+import type { Command } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 
 /** With QUORATE_KILL_EVERY_STEP, commands are killed at each step; otherwise at every fourth. */
@@ -41,6 +43,8 @@ export class FolderMachine {
   readonly port: number = FIRST_PORT + PORTS_PER_MACHINE * (machines++ % MACHINES_MAX);
   /** For commands and for the member. */
   env: NodeJS.ProcessEnv = {};
+  /** The release that is installed. */
+  command: Command = quorateCommand();
   /** Whether the member is started when a command says so. */
   obeys = true;
   /** Since the member's latest start. */
@@ -76,7 +80,7 @@ export class FolderMachine {
   }
 
   async attempt(words: readonly string[], env: NodeJS.ProcessEnv = {}, input = ''): Promise<Result> {
-    const { file, args } = quorateCommand();
+    const { file, args } = this.command;
     const own = words[0] === 'doctor' ? [] : ['--dir', this.dir];
     const child = spawn(file, [...args, ...words, ...own], { env: { ...process.env, ...this.env, ...env } });
     child.stdin.end(input);
@@ -142,6 +146,15 @@ export class FolderMachine {
       stdio: ['ignore', 'ignore', 'pipe'],
     });
     this.#member.stderr?.on('data', (chunk) => (this.log += String(chunk)));
+  }
+
+  /** Starts the installed release, and waits until it serves. */
+  async restart(): Promise<void> {
+    await this.kill();
+    const { file, args } = this.command;
+    this.#startCommand = [file, ...args, `--config-file=${this.dir}/quorate.yaml`].map(shellWord).join(' ');
+    this.start();
+    await this.ready();
   }
 
   async kill(): Promise<void> {

@@ -292,7 +292,7 @@ describe('the systemd unit', () => {
     const { unit, command, config } = systemd();
     expect(command).toEqual(['/opt/quorate/quorate', '--config-file=/etc/quorate/quorate.yaml']);
     expect(config.initialCluster.map(({ name }) => name)).toContain(config.name);
-    // ProtectSystem=strict leaves this directory writable.
+    // systemd creates this directory for the service's user.
     expect(unit).toContain('\nStateDirectory=quorate\n');
     expect(config.dataDir.startsWith('/var/lib/quorate/')).toBe(true);
     expect(config.clientTls?.requiresCertificate).toBe(true);

@@ -2,6 +2,7 @@
 import { accessSync, constants } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { layoutOf, pairOf, SYSTEM_LAYOUT, type Layout } from '../../cluster/host.ts';
 import type { Args } from '../data/command-parts.ts';
 import { connectionSettings, isGiven } from './options.ts';
@@ -42,6 +43,15 @@ export async function withLocalMember(
   }
   const api = new ClusterClient(connectionSettings({ ...own, 'command-timeout': '2s' }, {}));
   return { ...(!hasTlsFlag && own), ...args, endpoints: await memberEndpoints(api, installed) };
+}
+
+/** undefined unless this user can read a valid configuration. */
+export async function localConfig(layouts: readonly Layout[] = defaultLayouts()): Promise<ServerConfig | undefined> {
+  const layout = layouts.find(isReadable);
+  if (layout === undefined) return undefined;
+  return import('../../cluster/config-file.ts')
+    .then(({ readInstalled }) => readInstalled(layout)?.config)
+    .catch(() => undefined);
 }
 
 function defaultLayouts(): Layout[] {

@@ -74,6 +74,10 @@ export class ClusterClient implements ClusterApi {
     return statusOf(url, rpc.decodeStatusResponse(await this.#call(url, 'Maintenance/Status', EMPTY)));
   }
 
+  async state(url: string): Promise<MemberState> {
+    return (await this.#probe(url)).state;
+  }
+
   async certificateExpiresMs(url: string): Promise<number | undefined> {
     return known(await readCertificates(await this.#route(url), this.#settings))?.[0]?.validToMs;
   }
@@ -137,6 +141,7 @@ export class ClusterClient implements ClusterApi {
       settings: scrape && shownSettings(scrape),
       backupSnapshotMs:
         (scrape && Math.round(1000 * metric(scrape, 'quorate_backup_snapshot_timestamp_seconds'))) || undefined,
+      startedSeconds: (scrape && metric(scrape, 'process_start_time_seconds')) || undefined,
       alarms: response.errors.flatMap((error) => /alarm:\s*(\w+)/.exec(error)?.[1] ?? []),
     };
     const list = typeof linearizable === 'string' ? await this.#list(url, false).catch(() => undefined) : linearizable;

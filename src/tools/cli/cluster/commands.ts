@@ -39,7 +39,12 @@ const SERVER_SETTINGS: OptionTable = {
   'backup-key-file': string("the backup's key; init creates one by default"),
   'store-credentials': { type: 'boolean', describe: "replace the backup's stored AWS_ variables with this shell's" },
 };
-const SETTINGS: OptionTable = { cacert: string('the certificate of an existing CA'), ...CA_KEY, ...SERVER_SETTINGS };
+const SETTINGS: OptionTable = {
+  'wal-dir': string("a separate directory for this member's WAL", 'the configured one'),
+  cacert: string('the certificate of an existing CA'),
+  ...CA_KEY,
+  ...SERVER_SETTINGS,
+};
 const ENDPOINTS: OptionTable = { endpoints: string('client URLs of members, separated by commas') };
 const CONNECTION: OptionTable = {
   ...ENDPOINTS,

@@ -27,7 +27,12 @@ import { columns } from './columns.ts';
 export function setupOf(context: Context, args: Args, invited: MachineChoice, settings: SettingsChoice): Setup {
   const choices = [givenMachine(args), invited, readInstalled(context.host.layout)?.machine ?? {}];
   const machine = chooseMachine(choices, interfaceAddresses());
-  return new Setup(context, machine, completeSettings(settings, 'give --cacert and --ca-key'));
+  return new Setup(
+    context,
+    machine,
+    completeSettings(settings, 'give --cacert and --ca-key'),
+    optional(args, 'wal-dir'),
+  );
 }
 
 export function runInit(context: Context, args: Args): Promise<Outcome> {

@@ -40,7 +40,7 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     const { endpoints } = await locateCluster(context, [...givenEndpoints(args), ...(invitation?.endpoints ?? [])]);
     let states: object[] = [];
     const request: RecoveryRequest = {
-      survivors: new StoredSurvivors(dirs, setup.settings, target, report),
+      survivors: new StoredSurvivors(dirs, setup.settings, target, report, setup),
       from,
       choice,
       gone: listOf(args, 'gone'),

@@ -8,27 +8,29 @@ import type { Branch, Growth } from '#adapters/backup/branches.ts';
 import type { Chain, Generation } from '#adapters/backup/catalog.ts';
 import { parseBackupKey } from '#adapters/backup/key.ts';
 import { clusterTagOf, generationTag } from '#adapters/backup/names.ts';
+import type { ObjectStore } from '#adapters/backup/object-store.ts';
+import type { Origin } from '#adapters/backup/origin.ts';
 import { shadowingText, stateText } from '#adapters/backup/shadowing.ts';
 import { findTarget, highestRevision, type Target } from '#adapters/backup/target.ts';
-import type { DirectorySummary } from '#core/ports/directory-access.ts';
+import type { DirectoryPaths, DirectorySummary } from '#core/ports/directory-access.ts';
 import { directoryAccess as access, readMembers } from '#member/offline/offline-member.ts';
-import { listWithin } from '#member/restore/list-within.ts';
 import { readRaftState, restoreBackup, REVISIONS_AHEAD } from '#member/restore/restore-backup.ts';
 import { restore, type RestoreOptions } from '#member/restore/restore.ts';
 import { isFile } from '../../cluster/files.ts';
+import { realPathOf } from '../../cluster/program.ts';
+import { BACKUP_IDLE_MS, listGenerations, openForReading } from '../../cluster/read-backup.ts';
 import type { NewIdentity, Restored, Survivors } from '../../cluster/recover.ts';
 import { BACKUP, type Candidate, type Survey } from '../../cluster/recovery-plan.ts';
 import { backupUrlOf, type ClusterSettings } from '../../cluster/settings.ts';
 import type { Reporter } from '../../cluster/steps.ts';
 import type { ListedMember } from '../../cluster/view.ts';
 import { withStore } from '../data/backup-commands.ts';
-import { compareBackup, type InspectedBackup } from '../data/inspect-backup.ts';
+import { compareBackup, inspectBackup, type InspectedBackup } from '../data/inspect-backup.ts';
 import { inspect, type InspectedDirectory } from '../data/inspect.ts';
 import { snapshotStatus } from '../data/snapshot-status.ts';
 import { withTemporaryDirectory } from '../temporary-files.ts';
 import { listedOf } from './cluster-client.ts';
 
-const LIST_TIMEOUT_MS = 60_000;
 const REHEARSAL = { name: 'rehearsal', peerUrl: 'https://localhost:2380', token: 'rehearsal' };
 
 interface Listing {
@@ -41,6 +43,9 @@ export class StoredSurvivors implements Survivors {
   readonly #settings: ClusterSettings;
   readonly #target: Target;
   readonly #report: Reporter;
+  readonly #own: DirectoryPaths | undefined;
+  /** The directories and the backup. */
+  #compared: readonly Candidate[] = [];
   /** The highest revision that any source has. */
   #revisionMax = 0;
   /** Why the backup is restored only with a named generation. */
@@ -48,8 +53,15 @@ export class StoredSurvivors implements Survivors {
   #latestGeneration = '';
   #listing: Listing | 'unreachable' | undefined;
 
-  /** `paths` are data directories and snapshot files. `target` selects a state of the backup. */
-  constructor(paths: readonly string[], settings: ClusterSettings, target: Target, report: Reporter) {
+  /** `paths` are data directories and snapshot files. `target` selects a state of the backup. Only `own` has a separate WAL. */
+  constructor(
+    paths: readonly string[],
+    settings: ClusterSettings,
+    target: Target,
+    report: Reporter,
+    own?: DirectoryPaths,
+  ) {
+    this.#own = own;
     this.#paths = paths;
     this.#settings = settings;
     this.#target = target;
@@ -57,11 +69,14 @@ export class StoredSurvivors implements Survivors {
   }
 
   async survey(): Promise<Survey> {
-    const dirs = this.#paths.filter((path) => !isFile(path)).map((dataDir) => ({ dataDir, walDir: '' }));
+    const dirs = this.#paths.filter((path) => !isFile(path)).map((dir) => this.#pathsOf(dir));
     const { directories, newest } = await inspect(dirs, access);
     const ordered = await this.#withBackup(directories, newest[0]);
     const files = await Promise.all(this.#paths.filter(isFile).map(snapshotCandidate));
-    const candidates = [...ordered.candidates, ...files];
+    this.#compared = ordered.candidates;
+    // Wherever a snapshot comes from, it replaces the cluster with the newest state.
+    const clusterTag = ordered.candidates.find(({ source }) => source === ordered.newest)?.clusterTag;
+    const candidates = [...ordered.candidates, ...files.map((file) => ({ ...file, clusterTag }))];
     const [first, ...others] = candidates;
     if (first === undefined)
       throw new Error('nothing has survived here: give a data directory, a snapshot, --invitation or --backup-to');
@@ -76,9 +91,12 @@ export class StoredSurvivors implements Survivors {
     const url = backupUrlOf(this.#settings);
     if (url === undefined || this.#listing === 'unreachable') return [];
     try {
-      const before = this.#listing ?? { generations: await listWithin(url, LIST_TIMEOUT_MS), atMs: performance.now() };
+      const before = this.#listing ?? {
+        generations: await listGenerations(url, BACKUP_IDLE_MS),
+        atMs: performance.now(),
+      };
       await sleep(Math.max(0, before.atMs + watchMs - performance.now()));
-      return growthBetween(before.generations, await listWithin(url, LIST_TIMEOUT_MS), clusterTag);
+      return growthBetween(before.generations, await listGenerations(url, BACKUP_IDLE_MS), clusterTag);
     } catch (error) {
       this.#report.warn(`cannot check whether the old cluster still writes its backup: ${messageOf(error)}`);
       return [];
@@ -100,7 +118,7 @@ export class StoredSurvivors implements Survivors {
         return (await this.#fromBackup({ generation: this.#latestGeneration }, member)).voters;
       }
       if (isFile(source)) return (await readRaftState(source)).voters.map(listedOf);
-      const members = await readMembers({ dataDir: source, walDir: '', workDir, committedOnly: false });
+      const members = await readMembers({ ...this.#pathsOf(source), workDir, committedOnly: false });
       return members.filter(({ isLearner }) => !isLearner).map(listedOf);
     } finally {
       rmSync(workDir, { recursive: true, force: true });
@@ -117,23 +135,31 @@ export class StoredSurvivors implements Survivors {
     return this.#fromBackup({ ...this.#target, generation }, member);
   }
 
+  #pathsOf(dataDir: string): DirectoryPaths {
+    const own = this.#own;
+    return { dataDir, walDir: own !== undefined && realPathOf(own.dataDir) === realPathOf(dataDir) ? own.walDir : '' };
+  }
+
   async #withBackup(directories: readonly InspectedDirectory[], newest: string | undefined): Promise<Survey> {
     const url = backupUrlOf(this.#settings);
     const found = directories.find(({ dir }) => dir === newest)?.found;
-    const survivor = typeof found === 'object' ? { dataDir: newest ?? '', walDir: '', ...found } : undefined;
-    const backup = url === undefined ? undefined : await compareBackup(url, survivor).catch(messageOf);
+    const survivor = typeof found === 'object' ? { ...this.#pathsOf(newest ?? ''), ...found } : undefined;
+    const listed = url === undefined ? undefined : await inspectBackup(url, BACKUP_IDLE_MS).catch(messageOf);
+    // If the directory cannot be compared, the order stays unknown.
+    const backup = typeof listed === 'object' ? await compareBackup(listed, survivor).catch(() => listed) : listed;
     const contained = typeof backup === 'object' && backup.newer === 'directory' ? backup.chain : undefined;
     this.#listing =
       typeof backup === 'object' ? { generations: backup.generations, atMs: performance.now() } : 'unreachable';
     const candidates: Candidate[] = [];
     for (const each of directories)
-      candidates.push(await candidateOf(each, each.dir === newest ? contained : undefined));
+      candidates.push(await candidateOf(each, this.#pathsOf(each.dir), each.dir === newest ? contained : undefined));
     if (backup === undefined) return { candidates, newest };
-    if (typeof backup === 'string')
-      return {
-        candidates: [...candidates, { source: BACKUP, revision: undefined, detail: backup }],
-        newest: undefined,
-      };
+    if (typeof backup === 'string') {
+      this.#report.warn(
+        'the backup cannot be read, and may hold later writes, or show that a cluster still runs: make it reachable first if you can',
+      );
+      return { candidates: [...candidates, { source: BACKUP, revision: undefined, detail: backup }], newest };
+    }
     const branches = openBranches(backup.generations);
     const stored = this.#backupCandidate(backup, branches);
     const continued = candidates.filter(({ clusterTag = '', revision = 0 }) =>
@@ -166,38 +192,43 @@ export class StoredSurvivors implements Survivors {
     const isSuperseded =
       generation.text !== latest.generation.text || revision < latest.end.revision || this.#target.timeMs !== undefined;
     if (isSuperseded) this.#report.warn(`generation ${latest.generation.text} may be newer: ${stateText(latest.end)}`);
-    const detail = `${new Date(end.timeMs).toISOString()}, generation ${generation.text}`;
+    // A time may fall within an object, of which the listing shows only the end.
+    const bound = this.#target.timeMs === undefined ? '' : 'at most this revision, of ';
+    const detail = `${bound}${new Date(end.timeMs).toISOString()}, generation ${generation.text}`;
     const clusterTag = clusterTagOf(generation.name);
     return { source: BACKUP, revision, detail, generation: generation.text, clusterTag, isSuperseded };
   }
 
   async #fromDirectory(candidate: Candidate, member: NewMember): Promise<Restored> {
-    const { source, clusterTag = '', lastRevision: revision = 0 } = candidate;
+    const { source } = candidate;
     const work = join(member.dataDir, 'recover.tmp');
     mkdirSync(work, { recursive: true, mode: 0o700 });
     const file = join(work, 'snapshot.db');
-    const directory = { dataDir: source, walDir: '', workDir: join(work, 'copy'), committedOnly: false };
+    const directory = { ...this.#pathsOf(source), workDir: join(work, 'copy'), committedOnly: false };
     const losses: string[] = [];
     await access.saveDirectory(directory, file, (line) => losses.push(line));
     // The surveyed revision would then be a false promise.
     if (losses.length > 0)
       throw new Error(`${source} is damaged (${losses.join('; ')}): choose another state, or see docs/operations.md`);
-    const branches = branchesOf(typeof this.#listing === 'object' ? this.#listing.generations : []);
-    const backedUp = branches.findLast((branch) => branch.clusterTag === clusterTag)?.lastWrite.revision ?? 0;
-    const origin = { clusterTag, revision, lastRevision: Math.max(revision, backedUp) };
-    const restored = await this.#fromSnapshot(file, candidate, { ...member, markers: { origin } });
+    const restored = await this.#fromSnapshot(file, candidate, member);
     rmSync(work, { recursive: true });
     return restored;
   }
 
-  async #fromSnapshot(
-    file: string,
-    { revision = 0, lastRevision = revision }: Candidate,
-    member: NewMember,
-  ): Promise<Restored> {
+  #originOf({ clusterTag, revision = 0, lastRevision = revision }: Candidate): Origin | undefined {
+    if (clusterTag === undefined) return undefined;
+    const branches = branchesOf(typeof this.#listing === 'object' ? this.#listing.generations : []);
+    const backedUp = branches.findLast((branch) => branch.clusterTag === clusterTag)?.lastWrite.revision ?? 0;
+    const seen = this.#compared.filter((each) => each.clusterTag === clusterTag).map((each) => each.lastRevision ?? 0);
+    return { clusterTag, revision: lastRevision, lastRevision: Math.max(backedUp, ...seen) };
+  }
+
+  async #fromSnapshot(file: string, candidate: Candidate, member: NewMember): Promise<Restored> {
+    const { revision = 0, lastRevision = revision } = candidate;
+    const markers = { origin: this.#originOf(candidate) };
     const { voters } = await readRaftState(file);
     const bumpRevision = this.#revisionMax - lastRevision + REVISIONS_AHEAD;
-    await restore({ ...member, file, skipHashCheck: false, bumpRevision, allowOtherFiles: true });
+    await restore({ ...member, markers, file, skipHashCheck: false, bumpRevision, allowOtherFiles: true });
     return { revision, voters: voters.map(listedOf) };
   }
 
@@ -205,7 +236,7 @@ export class StoredSurvivors implements Survivors {
     const { backupKey } = this.#settings;
     const key =
       backupKey === undefined ? undefined : parseBackupKey('the backup key', Buffer.from(backupKey, 'base64'));
-    return withStore(backupUrlOf(this.#settings) ?? '', async (store) => {
+    const read = async (store: ObjectStore): Promise<Restored> => {
       let voters: ListedMember[] = [];
       const { revision, warnings } = await restoreBackup({
         ...member,
@@ -219,7 +250,8 @@ export class StoredSurvivors implements Survivors {
       });
       for (const warning of warnings) this.#report.warn(warning);
       return { revision, voters };
-    });
+    };
+    return withStore(backupUrlOf(this.#settings) ?? '', read, (url) => openForReading(url, BACKUP_IDLE_MS));
   }
 }
 
@@ -231,7 +263,11 @@ function newMemberOf({ dataDir, name, peerUrl, token }: NewIdentity): NewMember 
 }
 
 /** `contained` is a state of the backup that is not newer than the directory. A backup holds only committed entries. */
-async function candidateOf({ dir, found }: InspectedDirectory, contained: Chain | undefined): Promise<Candidate> {
+async function candidateOf(
+  { dir, found }: InspectedDirectory,
+  paths: DirectoryPaths,
+  contained: Chain | undefined,
+): Promise<Candidate> {
   if (typeof found === 'string') return { source: dir, revision: undefined, detail: found };
   const { clusterId, term, index, revision: lastRevision } = found;
   const clusterTag = generationTag(BigInt(`0x${clusterId}`), '');
@@ -239,16 +275,16 @@ async function candidateOf({ dir, found }: InspectedDirectory, contained: Chain 
     contained !== undefined &&
     clusterTagOf(contained.generation.name) === clusterTag &&
     contained.end.revision <= lastRevision;
-  const revision = Math.max(await committedRevision(dir, found), isInLog ? contained.end.revision : 0);
+  const revision = Math.max(await committedRevision(paths, found), isInLog ? contained.end.revision : 0);
   const tail = revision < lastRevision ? `, and unconfirmed writes up to ${lastRevision}` : '';
   const detail = `cluster ${clusterId}, term ${term}, index ${index}${tail}`;
   return { source: dir, revision, lastRevision, clusterTag, detail };
 }
 
-async function committedRevision(dataDir: string, found: DirectorySummary): Promise<number> {
+async function committedRevision(paths: DirectoryPaths, found: DirectorySummary): Promise<number> {
   if (found.commitIndex >= found.index) return found.revision;
   const { revision } = await withTemporaryDirectory('recover', (dir) =>
-    access.summarize({ dataDir, walDir: '', workDir: join(dir, 'copy'), committedOnly: true }),
+    access.summarize({ ...paths, workDir: join(dir, 'copy'), committedOnly: true }),
   );
   return revision;
 }

@@ -10,6 +10,7 @@ import { shadowingText, type Shadowing } from '#adapters/backup/shadowing.ts';
 import type { Target } from '#adapters/backup/target.ts';
 import { COMMANDS } from '#adapters/config/commands.ts';
 import type { DirectoryAccess } from '#core/ports/directory-access.ts';
+import { openForReading } from '../../cluster/read-backup.ts';
 import type { Output } from '../subcommands.ts';
 import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, type Args } from './command-parts.ts';
 import { parseTimeMs } from './parse-time.ts';
@@ -60,17 +61,18 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
     handler: async (args) => {
       let isIntact = true;
       const exitCode = await guarded(output, () =>
-        withStore(text(args, 'url'), async (store) => {
-          if (args['probe'] === true) return probe(store);
-          const { backupsText, listBackups } = await import('./list-backups.ts');
-          const check = args['check'] === true;
-          const [key, ...otherKeys] = keysOf(args);
-          const warn = (problem: string): void => output.error(`Warning: ${problem}`);
-          const lines = await listBackups({ store, key, otherKeys, check, warn });
-          if (lines.length === 0) await checkEmpty(store, text(args, 'url'), check);
-          isIntact = !check || lines.every(({ state }) => state === 'ok');
-          return backupsText(lines, text(args, 'write-out') === 'json' ? 'json' : 'table');
-        }),
+        args['probe'] === true
+          ? withStore(text(args, 'url'), probe, openObjectStore)
+          : withStore(text(args, 'url'), async (store) => {
+              const { backupsText, listBackups } = await import('./list-backups.ts');
+              const check = args['check'] === true;
+              const [key, ...otherKeys] = keysOf(args);
+              const warn = (problem: string): void => output.error(`Warning: ${problem}`);
+              const lines = await listBackups({ store, key, otherKeys, check, warn });
+              if (lines.length === 0) await checkEmpty(store, text(args, 'url'), check);
+              isIntact = !check || lines.every(({ state }) => state === 'ok');
+              return backupsText(lines, text(args, 'write-out') === 'json' ? 'json' : 'table');
+            }),
       );
       ended(isIntact ? exitCode : 1);
     },
@@ -163,8 +165,12 @@ function restoredText({ others, ...taken }: Restored, dataDir: string): string {
   ].join('\n');
 }
 
-export async function withStore<T>(url: string, body: (store: ObjectStore) => Promise<T>): Promise<T> {
-  const store = await openObjectStore(url);
+export async function withStore<T>(
+  url: string,
+  body: (store: ObjectStore) => Promise<T>,
+  open: typeof openObjectStore = openForReading,
+): Promise<T> {
+  const store = await open(url);
   try {
     return await body(store);
   } finally {

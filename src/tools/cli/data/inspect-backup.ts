@@ -8,12 +8,10 @@ import { DataDirectory } from '#member/bootstrap/directory/data-directory.ts';
 import { ALL } from '#member/bootstrap/directory/markers.ts';
 import { lockIdle } from '#member/offline/idle-directory.ts';
 import type { DirectoryPaths, DirectorySummary } from '#core/ports/directory-access.ts';
-import { listWithin } from '#member/restore/list-within.ts';
 import { hasMark } from '#member/restore/local-history.ts';
 import { EntryCursor } from '#adapters/storage/wal/entry-cursor.ts';
 import { listSegments } from '#adapters/storage/wal/recovery.ts';
-
-const LIST_TIMEOUT_MS = 60_000;
+import { listGenerations } from '../../cluster/read-backup.ts';
 
 export interface InspectedBackup extends Comparison {
   /** Without credentials. */
@@ -25,13 +23,16 @@ export interface InspectedBackup extends Comparison {
 type Survivor = DirectoryPaths & DirectorySummary;
 
 /** Rejects if the backup has nothing to restore: a wrong URL must not make a directory look like the newest state. */
-export async function compareBackup(location: string, survivor: Survivor | undefined): Promise<InspectedBackup> {
+export async function inspectBackup(location: string, idleMs?: number): Promise<InspectedBackup> {
   const url = redactUrl(location);
-  const generations = await listWithin(location, LIST_TIMEOUT_MS);
+  const generations = await listGenerations(location, idleMs);
   const chain = latestChain(generations.flatMap((generation) => newestChain(generation) ?? []));
   if (chain === undefined) throw new Error(`no backup found at ${url}: check the URL, and that its volume is mounted`);
-  const comparison = survivor && (await compareDirectory(generations, survivor));
-  return { url, newer: 'unknown', chain, ...comparison, shadowing: findShadowing(generations), generations };
+  return { url, newer: 'unknown', chain, shadowing: findShadowing(generations), generations };
+}
+
+export async function compareBackup(backup: InspectedBackup, survivor: Survivor | undefined): Promise<InspectedBackup> {
+  return { ...backup, ...(survivor && (await compareDirectory(backup.generations, survivor))) };
 }
 
 async function compareDirectory(

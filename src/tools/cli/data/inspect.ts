@@ -6,7 +6,7 @@ import { withTemporaryDirectory } from '../temporary-files.ts';
 import { textTable } from '../write-out.ts';
 import { nextStart, type NextStart } from '#member/offline/next-start.ts';
 import { safeText } from '#core/base/key-text.ts';
-import { backupJson, backupLines, compareBackup, type InspectedBackup } from './inspect-backup.ts';
+import { backupJson, backupLines, compareBackup, inspectBackup, type InspectedBackup } from './inspect-backup.ts';
 
 export interface InspectedDirectory {
   readonly dir: string;
@@ -42,7 +42,7 @@ export async function inspect(
   const at = directories.findIndex(({ dir }) => dir === newest[0]);
   const [paths, found] = [dirs[at], directories[at]?.found];
   const survivor = paths !== undefined && typeof found === 'object' ? { ...paths, ...found } : undefined;
-  return { directories, newest, backup: await compareBackup(backupUrl, survivor) };
+  return { directories, newest, backup: await compareBackup(await inspectBackup(backupUrl), survivor) };
 }
 
 /** Compares logs as a Raft election does: the later last term wins, then the higher index. */

@@ -15,6 +15,7 @@ const catalog = (...names: string[]): Generation[] => readCatalog(names.map((nam
 
 const OLD = point(1, 'a', 20, 10, 10);
 const NEW = [point(2, 'b', 3, RAISED, 20), point(2, 'b', 4, RAISED + 1, 40)];
+const WRITERS = [`${folder(2, 'b')}/writer-9-f`, `${folder(3, 'c')}/writer-0-f`, `${folder(3, 'c')}/writer-9-f`];
 const ORIGIN = `${folder(2, 'b')}/origin-aaaa-5-10`;
 const WRITE = point(1, 'a', 21, 11, 30);
 
@@ -45,11 +46,12 @@ test('growth is that of the replaced cluster, of a sibling, or possibly of a suc
 });
 
 test.for([[NEW], [[]]])('a record expires with its generation, or after an earlier release has left it', ([rest]) => {
-  const generations = catalog(...(rest ?? []), ORIGIN, point(3, 'c', 3, 9, 50), point(3, 'c', 4, 10, 500));
+  const generations = catalog(...(rest ?? []), ORIGIN, ...WRITERS, point(3, 'c', 3, 9, 50), point(3, 'c', 4, 10, 500));
   const names = (keepMs: number): string[] =>
     expired(generations, generations[1]!.name, { nowMs: 500_000, keepMs, keepSnapshots: 0 }).map(({ name }) => name);
   expect(names(Infinity)).toEqual([]);
   expect(names(100_000)).toContain(ORIGIN);
+  expect(WRITERS.map((name) => names(0).includes(name))).toEqual([true, true, false]);
 });
 
 test("the writer stores its member's origin", async () => {

@@ -1,7 +1,7 @@
 /** The files that the cluster commands write, and the input that they refuse. No member runs. */
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { appendFileSync, copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -15,7 +15,7 @@ import { layoutOf } from '#tools/cluster/host.ts';
 import { chooseMachine } from '#tools/cluster/machine.ts';
 import { checkInbound, checkPorts } from '#tools/cluster/preflight.ts';
 import { environmentText, mergeSettings, parseEnvironment } from '#tools/cluster/settings.ts';
-import { MEMBER_UNIT, memberDropIn } from '#tools/cluster/units.ts';
+import { foldersDropIn, MEMBER_UNIT, memberDropIn } from '#tools/cluster/units.ts';
 import { freePorts } from '../../../support/free-port.ts';
 import { lacks, LINUX } from '../../../support/needs.ts';
 import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
@@ -82,9 +82,12 @@ describe('text from the operator', () => {
   });
 
   test('a path stays one word in a unit', () => {
-    expect(memberDropIn(['/opt/a b/$q'], '/e', '/mnt/100%\nUser=root')).toContain(
-      'ExecStart="/opt/a b/$$q"\nEnvironmentFile=-/e\nReadWritePaths="-/mnt/100%%\\nUser=root"\n',
-    );
+    expect(memberDropIn(['/opt/a b/$q'], '/e')).toContain('ExecStart="/opt/a b/$$q"\nEnvironmentFile=-/e\n');
+    expect(foldersDropIn(['/usr/100%\nUser=root'])).toContain('\nReadWritePaths="-/usr/100%%\\nUser=root"\n');
+  });
+
+  test("no unit names the backup's mount", () => {
+    expect(MEMBER_UNIT + foldersDropIn(['/mnt/backup/quorate'])).not.toContain('/mnt');
   });
 });
 
@@ -157,12 +160,6 @@ describe.skipIf(lacks(LINUX))('a machine after init', () => {
       ]);
       expect(result.error).toContain(message);
     }
-  });
-
-  test('a separate wal-dir is refused before anything changes', async () => {
-    const { dir, run } = await initialized();
-    appendFileSync(join(dir, 'quorate.yaml'), `wal-dir: ${dir}/wal\n`);
-    expect((await run('recover', '--apply')).error).toContain('sets a separate wal-dir');
   });
 
   test('no message quotes an invitation', async () => {

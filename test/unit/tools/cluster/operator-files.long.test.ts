@@ -102,6 +102,9 @@ test('an invitation replaces only an empty file, or an invitation with the same 
     saveInvitation(path, invitation);
     expect([parseInvitation(readFileSync(path, 'utf8')), statSync(path).mode & 0o777]).toEqual([invitation, 0o600]);
   }
+  const earlier = join(folder.dir, 'earlier');
+  saveInvitation(earlier, { ...invitation, settings: { ...invitation.settings, backupKey: 'added' } });
+  expect(() => saveInvitation(earlier, invitation)).toThrow('give another --out');
 });
 
 test("the timer's command renews a certificate that is due, and leaves one of another CA alone", async () => {

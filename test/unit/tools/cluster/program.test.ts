@@ -42,7 +42,7 @@ test.skipIf(lacks(LINUX))('a package keeps the links to Node and to its folder',
 test("the unit of a package keeps the launcher's variables, and that of an archive needs none", () => {
   const env = { MALLOC_ARENA_MAX: '1', UV_THREADPOOL_SIZE: '8', AWS_SECRET_ACCESS_KEY: 'secret' };
   const linesOf = (program: string[]) =>
-    memberDropIn(program, '/etc/quorate/environment', undefined, variablesOf(program, env)).match(/^Environment=.*/gm);
+    memberDropIn(program, '/etc/quorate/environment', variablesOf(program, env)).match(/^Environment=.*/gm);
   expect(linesOf(['/usr/bin/node', '/opt/quorate.mjs'])).toEqual([
     'Environment=MALLOC_ARENA_MAX=1',
     'Environment=UV_THREADPOOL_SIZE=8',

@@ -140,9 +140,12 @@ describe('the surviving states', () => {
   test('a backup that grows meanwhile is not replaced', async () => {
     const url = await backupOf(5);
     const { dir, run } = await machineFor(url);
+    const { memberId } = await directoryAccess.summarize(offline(original));
+    for (const name of ['writer-1-ff', `writer-2-${memberId}`])
+      writeFileSync(join(fileURLToPath(url), generationText(generationOf(1)), name), '');
     const write = { name: 'Write', run: () => extend(url, 1, 6, 2000, 10) };
     vi.spyOn(Setup.prototype, 'backupSteps').mockReturnValue([write]);
-    expect((await run()).error).toMatch(/Error: .*ends in 1111 .*g00000001.* has a quorum/);
+    expect((await run()).error).toMatch(/Error: .*ends in 1111 .*g00000001.* its leader q1, so it has a quorum/);
     expect(existsSync(join(dir, 'data'))).toBe(false);
   });
 
@@ -161,6 +164,13 @@ describe('the surviving states', () => {
     expect((await run('--from', snapshot)).out).toContain(`up to revision 1 from ${snapshot}`);
     const { revision } = await directoryAccess.summarize(offline(join(dir, 'data')));
     expect(revision).toBeGreaterThanOrEqual(REVISIONS_AHEAD + 50);
+    expect(readFileSync(join(dir, 'data/member/origin'), 'utf8')).toBe('origin-1111-1-50\n');
+  });
+
+  test('an unreachable backup does not block a recovery from a directory', async () => {
+    const { out, error } = await (await machineFor(`file://${newPath()}/unmounted/backup`)).run(original);
+    expect(error).toContain('Warning: the backup cannot be read, and may hold later writes');
+    expect(out).toContain(`up to revision 1 from ${original}`);
   });
 
   test('an encrypted backup is not continued without a key', async () => {

@@ -8,6 +8,7 @@ import * as preflight from '#tools/cluster/preflight.ts';
 import { readRecord, writeRecord } from '#tools/cluster/record.ts';
 import { planRecovery, type Survivors } from '#tools/cluster/recover.ts';
 import type { Setup } from '#tools/cluster/setup.ts';
+import type { MemberState } from '#tools/cluster/view.ts';
 import { freePort } from '../../../support/free-port.ts';
 import { DescribedCluster, voter } from './described-cluster.ts';
 
@@ -59,6 +60,26 @@ describe('identity', () => {
     await expect(init(cluster.setup('q2'), () => expect.unreachable())).rejects.toThrow('runs on another machine');
     expect(cluster.calls).toEqual([]);
     await expect(joining(cluster.setup('q4'))).rejects.toThrow(PASSES);
+  });
+
+  test('behind NAT, leave knows the member by its process or by the address at which it listens', async () => {
+    const { context, host, api, calls, folder } = new DescribedCluster([
+      voter(1),
+      voter(2, { startedSeconds: 5 }),
+      voter(3),
+    ]).install();
+    host.hasAddress = (address) => Promise.resolve(address === '10.0.0.2');
+    host.isRunning = () => true;
+    const here = { memberId: '2', isServing: true, startedSeconds: 6 };
+    api.state = () => Promise.resolve(here as MemberState);
+    await expect(runLeave(context, {})).rejects.toThrow('not an address of this machine');
+    here.startedSeconds = 5;
+    await runLeave(context, {});
+    host.isRunning = () => false;
+    await runLeave(context, { name: 'q2' });
+    folder.write('quorate.yaml', folder.read('quorate.yaml').replaceAll('0.0.0.0', '10.0.0.2'));
+    await runLeave(context, {});
+    expect(calls).toEqual(['remove 2', 'stop', 'remove 2', 'stop', 'remove 2', 'stop']);
   });
 
   test("a namesake in another cluster is not this machine's member", async () => {
