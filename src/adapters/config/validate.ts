@@ -17,8 +17,6 @@ type UrlOption =
 const ELECTION_MS_MAX = 50_000;
 const HEARTBEATS_PER_ELECTION = 5;
 const SAMPLES_PER_MILLION_MAX = 1_000_000;
-/** Three weeks. A timer cannot wait much longer. */
-const SCRUB_INTERVAL_MS_MAX = 21 * 24 * 3600_000;
 const READER_THREADS_MAX = 64;
 
 /** In a configuration file (`fromFile`), listen-client-urls does not require advertise-client-urls. */
@@ -70,13 +68,7 @@ function checkReaders(values: OptionValues): void {
 
 function checkScrub(values: OptionValues): void {
   const intervalMs = values.get('scrub-interval');
-  if (intervalMs < 0 || intervalMs > SCRUB_INTERVAL_MS_MAX) {
-    throw invalid(
-      'scrub-interval',
-      goDuration(intervalMs),
-      `it must be between 0 and ${goDuration(SCRUB_INTERVAL_MS_MAX)}`,
-    );
-  }
+  if (intervalMs < 0) throw invalid('scrub-interval', goDuration(intervalMs), 'it must not be negative');
   if (values.get('scrub-rate') === 0) throw invalid('scrub-rate', '0', 'it must be at least 1');
 }
 

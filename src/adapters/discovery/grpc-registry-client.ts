@@ -11,6 +11,7 @@ import { utf8Encode } from '#core/base/utf8.ts';
 import { decodeEvent, decodeKeyValue, EventType } from '#core/gen/mvccpb.ts';
 import * as rpc from '#core/gen/rpc.ts';
 import { AuthService, KVService, WatchService } from '#core/gen/services.ts';
+import { TIMER_MS_MAX } from '#core/ports/clock.ts';
 import { channelCredentials } from './channel-credentials.ts';
 import { DiscoveryError, type RegistryClient, type RegistryEntry, type RegistryRange } from './registry.ts';
 
@@ -78,8 +79,8 @@ export class GrpcRegistryClient implements RegistryClient {
   constructor(access: RegistryAccess) {
     this.#access = access;
     const options = {
-      'grpc.keepalive_time_ms': Math.max(access.keepaliveTimeMs, KEEPALIVE_MS_MIN),
-      'grpc.keepalive_timeout_ms': access.keepaliveTimeoutMs,
+      'grpc.keepalive_time_ms': Math.max(timerMs(access.keepaliveTimeMs), KEEPALIVE_MS_MIN),
+      'grpc.keepalive_timeout_ms': timerMs(access.keepaliveTimeoutMs),
       'grpc.max_receive_message_length': RESPONSE_BYTES_MAX,
     };
     this.#clients = access.endpoints.map((endpoint) => {
@@ -186,7 +187,7 @@ export class GrpcRegistryClient implements RegistryClient {
 
   /** A refused connection fails immediately. Only an unresponsive endpoint takes the full dial timeout. */
   async #connected(): Promise<void> {
-    const deadline = Date.now() + this.#access.dialTimeoutMs;
+    const deadline = Date.now() + timerMs(this.#access.dialTimeoutMs);
     for (;;) {
       const channel = this.#current().getChannel();
       const state = channel.getConnectivityState(true);
@@ -212,7 +213,7 @@ export class GrpcRegistryClient implements RegistryClient {
         decode,
         request,
         this.#metadata(),
-        { deadline: Date.now() + timeoutMs },
+        { deadline: Date.now() + timerMs(timeoutMs) },
         (error, response) => {
           this.#calls.delete(call);
           if (error !== null) reject(error);
@@ -307,4 +308,9 @@ function read(flag: string, path: string): Buffer {
   } catch (error) {
     throw new DiscoveryError(`--${flag}=${path}: ${messageOf(error)}`);
   }
+}
+
+/** The delay for a timer of grpc-js. A duration of 0 sets no limit. */
+function timerMs(durationMs: number): number {
+  return durationMs > 0 ? Math.min(durationMs, TIMER_MS_MAX) : TIMER_MS_MAX;
 }

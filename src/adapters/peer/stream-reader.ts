@@ -2,6 +2,7 @@
 import { asError } from '#core/base/thrown.ts';
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Message } from '#core/gen/raftpb.ts';
+import { TIMER_MS_MAX } from '#core/ports/clock.ts';
 import { MessageDecoder } from './codec/message-codec.ts';
 import { MsgAppDecoder } from './codec/msgapp-codec.ts';
 import type { StreamDecoder } from './codec/stream-codec.ts';
@@ -64,7 +65,7 @@ export class StreamReader {
       path: `/raft/stream/${kind}/${hexId(context.self.id)}`,
       headers: { ...requestHeaders(context.self), 'X-Raft-To': hexId(peer) },
     };
-    const { readMs } = context.timing;
+    const readMs = Math.min(context.timing.readMs, TIMER_MS_MAX);
     const request = context.dialer.request(address, options, () => {
       request.setTimeout(readMs, () => request.destroy(new Error(`nothing came for ${readMs} ms`)));
     });

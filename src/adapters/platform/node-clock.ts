@@ -1,4 +1,4 @@
-import type { Clock } from '#core/ports/clock.ts';
+import { type Clock, TIMER_MS_MAX } from '#core/ports/clock.ts';
 
 /** The machine's clock and Node's timers. */
 export class NodeClock implements Clock {
@@ -14,11 +14,19 @@ export class NodeClock implements Clock {
   }
 
   after(delayMs: number, run: () => void): () => void {
+    if (delayMs > TIMER_MS_MAX) return this.#afterLong(delayMs, run);
     const timer = setTimeout(run, delayMs);
     return () => clearTimeout(timer);
   }
 
   soon(run: () => void): void {
     setImmediate(run);
+  }
+
+  #afterLong(delayMs: number, run: () => void): () => void {
+    let cancel = this.after(TIMER_MS_MAX, () => {
+      cancel = this.after(delayMs - TIMER_MS_MAX, run);
+    });
+    return () => cancel();
   }
 }

@@ -9,3 +9,9 @@ export interface Clock {
   /** Calls `run` after the events that are already due. Long jobs yield to the event loop this way. */
   soon(run: () => void): void;
 }
+
+/**
+ * The longest delay of one native timer, about 25 days. A longer one fires after 1 ms. `Clock.after` has no such limit,
+ * but a timeout that is passed to Node or to a library must be capped.
+ */
+export const TIMER_MS_MAX = 2 ** 31 - 1;

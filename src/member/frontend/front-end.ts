@@ -254,7 +254,8 @@ function makeTransport(deps: FrontEndDeps, opener: Dispatcher, http: HttpHandler
     logger: logger.child('grpc'),
     maxConcurrentStreams: config.maxConcurrentStreams,
     keepaliveMinTimeMs: config.grpcKeepalive.minTimeMs,
-    keepaliveIntervalMs: config.grpcKeepalive.intervalMs,
+    // As in etcd, a timeout of 0 turns the pings off. No client could respond in that time.
+    keepaliveIntervalMs: config.grpcKeepalive.timeoutMs > 0 ? config.grpcKeepalive.intervalMs : 0,
     keepaliveTimeoutMs: config.grpcKeepalive.timeoutMs,
   });
 }

@@ -5,6 +5,7 @@
 import { JSON_METHODS } from '#core/gen/json-schema.ts';
 import { ALL_SERVICES, KVService } from '#core/gen/services.ts';
 import type { MemoryBudget } from '#server/callers/memory-budget.ts';
+import { TIMER_MS_MAX } from '#core/ports/clock.ts';
 import { RequestMemory } from '../request-memory.ts';
 import { goJson, type HttpRequest, type HttpResponse } from '../http-message.ts';
 import { Semaphore } from '#server/semaphore.ts';
@@ -269,8 +270,6 @@ class EventLoopSlices implements TimeSlices {
   }
 }
 
-/** The longest delay that Node's timers support, about 25 days. */
-const TIMER_MS_MAX = 0x7fff_ffff;
 const GONE: Status = { code: 1, message: 'context canceled' };
 const LATE: Status = { code: 4, message: 'context deadline exceeded' };
 const UNKNOWN: Status = { code: 2, message: 'no answer' };

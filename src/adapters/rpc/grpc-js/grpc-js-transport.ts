@@ -10,6 +10,7 @@ import http2 from 'node:http2';
 import type { Socket } from 'node:net';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerInterceptingCall, ServerInterceptingCallInterface, ServerInterceptor } from '@grpc/grpc-js';
+import { TIMER_MS_MAX } from '#core/ports/clock.ts';
 import { pingPolicy, TOO_MANY_PINGS } from '../ping-policy.ts';
 import { isPlainHttp } from '../plain-http.ts';
 import { resolveTransportOptions } from '../transport-options.ts';
@@ -40,8 +41,8 @@ export class GrpcJsTransport implements RpcTransport {
       'grpc.max_concurrent_streams': this.#options.maxConcurrentStreams,
       'grpc.enable_channelz': 0,
       ...(this.#options.keepaliveIntervalMs > 0 && {
-        'grpc.keepalive_time_ms': this.#options.keepaliveIntervalMs,
-        'grpc.keepalive_timeout_ms': this.#options.keepaliveTimeoutMs,
+        'grpc.keepalive_time_ms': Math.min(this.#options.keepaliveIntervalMs, TIMER_MS_MAX),
+        'grpc.keepalive_timeout_ms': Math.min(this.#options.keepaliveTimeoutMs, TIMER_MS_MAX),
       }),
       interceptors: [interceptCalls(options)],
     });

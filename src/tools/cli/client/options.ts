@@ -1,11 +1,9 @@
 /** Reads the settings of a connection from etcdctl's flags and ETCDCTL_* variables. A flag overrides its variable. */
 import type { Options } from 'yargs';
 import { parseGoBool, parseGoDurationMs } from '#adapters/config/go-values.ts';
+import { TIMER_MS_MAX } from '#core/ports/clock.ts';
 import { BadArguments, type Args } from '../data/command-parts.ts';
 import { CLIENT_FLAGS, type ClientFlagName } from './flags.ts';
-
-/** The longest delay of Node's timers. */
-const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
 /** An empty text and a time of 0 stand for an option that is not set. */
 export interface ConnectionSettings {
@@ -57,7 +55,7 @@ export function connectionSettings(args: Args, env: NodeJS.ProcessEnv = process.
   const isTrue = (name: ClientFlagName): boolean => parseGoBool(text(name)) ?? invalid(name, 'true or false');
   const milliseconds = (name: ClientFlagName): number => {
     const value = parseGoDurationMs(values(name).at(-1) ?? '0s') ?? -1;
-    return value >= 0 ? Math.min(value, TIMEOUT_MS_MAX) : invalid(name, 'a time like 2s or 1m30s');
+    return value >= 0 ? Math.min(value, TIMER_MS_MAX) : invalid(name, 'a time like 2s or 1m30s');
   };
   const endpoints = values('endpoints')
     .flatMap((list) => list.split(','))
