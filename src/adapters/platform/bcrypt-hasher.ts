@@ -10,6 +10,7 @@ import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import { utf8Length } from '#core/base/utf8.ts';
 import { FairSemaphore, type Requester } from '#server/callers/fair-semaphore.ts';
 import type { PasswordHasher } from '#server/callers/password-hasher.ts';
+import { RecencyMap } from '#core/base/recency-map.ts';
 import type { BcryptApi } from './bcrypt-worker.ts';
 import { WorkerClient } from './worker-client.ts';
 import { workerUrl } from './worker-url.ts';
@@ -43,8 +44,8 @@ export class BcryptHasher implements PasswordHasher {
   readonly #slots: FairSemaphore;
   readonly #threads = new Set<Thread>();
   readonly #secret = randomBytes(32);
-  readonly #right = new LruSet(REMEMBERED_MAX);
-  readonly #wrong = new LruSet(REMEMBERED_MAX);
+  readonly #right = new RecencyMap<string, true>(REMEMBERED_MAX);
+  readonly #wrong = new RecencyMap<string, true>(REMEMBERED_MAX);
   /** Running checks, which identical requests share. Waiting ones are not shared, so that the queue bounds them all. */
   readonly #checks = new Map<string, Promise<boolean>>();
   #isStopped = false;
@@ -82,8 +83,8 @@ export class BcryptHasher implements PasswordHasher {
   }
 
   #known(key: string): Promise<boolean> | undefined {
-    if (this.#right.has(key)) return Promise.resolve(true);
-    if (this.#wrong.has(key)) return Promise.resolve(false);
+    if (this.#right.use(key)) return Promise.resolve(true);
+    if (this.#wrong.use(key)) return Promise.resolve(false);
     return this.#checks.get(key);
   }
 
@@ -91,7 +92,7 @@ export class BcryptHasher implements PasswordHasher {
     const result = this.#compute(seenByBcrypt(password), hash)
       .then((computed) => {
         const isRight = computed !== undefined && equalTexts(computed, hash);
-        (isRight ? this.#right : this.#wrong).add(key);
+        (isRight ? this.#right : this.#wrong).set(key, true);
         return isRight;
       })
       .finally(() => this.#checks.delete(key));
@@ -189,29 +190,4 @@ function equalTexts(computed: string, stored: string): boolean {
   const a = Buffer.from(computed.slice(3), 'latin1');
   const b = Buffer.from(stored.slice(3), 'latin1');
   return a.length === b.length && timingSafeEqual(a, b);
-}
-
-/** An LRU set of at most `max` keys. */
-class LruSet {
-  readonly #max: number;
-  readonly #keys = new Set<string>();
-
-  constructor(max: number) {
-    this.#max = max;
-  }
-
-  has(key: string): boolean {
-    if (!this.#keys.delete(key)) return false;
-    this.#keys.add(key);
-    return true;
-  }
-
-  add(key: string): void {
-    this.#keys.add(key);
-    if (this.#keys.size <= this.#max) return;
-    for (const oldest of this.#keys) {
-      this.#keys.delete(oldest);
-      return;
-    }
-  }
 }

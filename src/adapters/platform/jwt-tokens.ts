@@ -7,6 +7,7 @@ import { jwtVerify, SignJWT } from 'jose';
 import type { AuthInfo } from '#core/auth/auth-info.ts';
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import type { Identity, TokenProvider } from '#server/callers/token-provider.ts';
+import { RecencyMap } from '#core/base/recency-map.ts';
 
 /** The algorithms by their names in the standard, which are etcd's too. */
 export const JWT_METHODS = [
@@ -43,7 +44,7 @@ export class JwtTokens implements TokenProvider {
   readonly #signKey: KeyObject | undefined;
   readonly #verifyKey: KeyObject;
   /** Oldest first. */
-  readonly #remembered = new Map<string, Valid>();
+  readonly #remembered = new RecencyMap<string, Valid>(REMEMBERED_MAX);
 
   /** Throws an Error that says what is wrong with the keys. */
   constructor(options: JwtOptions) {
@@ -69,7 +70,7 @@ export class JwtTokens implements TokenProvider {
 
   /** Returns the auth revision from the token, so a later change to users or roles makes the token outdated. */
   identify(token: string): Identity | Promise<Identity> {
-    const known = this.#remembered.get(token);
+    const known = this.#remembered.use(token);
     if (known === undefined) return this.#verify(token);
     if (known.untilMs > this.#options.wallMs()) return known.info;
     this.#remembered.delete(token);
@@ -86,17 +87,9 @@ export class JwtTokens implements TokenProvider {
     const { username, revision, exp } = payload;
     if (typeof username !== 'string' || typeof revision !== 'number' || !(revision >= 0)) return undefined;
     const info = { username, revision: Math.floor(revision) };
-    if (exp !== undefined && token.length <= REMEMBERED_CHARS_MAX) this.#remember(token, { info, untilMs: exp * 1000 });
+    if (exp !== undefined && token.length <= REMEMBERED_CHARS_MAX)
+      this.#remembered.set(token, { info, untilMs: exp * 1000 });
     return info;
-  }
-
-  #remember(token: string, valid: Valid): void {
-    this.#remembered.set(token, valid);
-    if (this.#remembered.size <= REMEMBERED_MAX) return;
-    for (const oldest of this.#remembered.keys()) {
-      this.#remembered.delete(oldest);
-      return;
-    }
   }
 }
 

@@ -2,6 +2,8 @@
  * Simple tokens. Logins go through the log, so every member knows every token. Each member expires a token that was not
  * used on that member for its TTL. A token survives a restart only if its log entry is replayed.
  */
+import { RecencyMap } from '../base/recency-map.ts';
+
 export interface SimpleTokensOptions {
   /** Measured from the last use. */
   readonly ttlMs: number;
@@ -17,10 +19,11 @@ interface Holder {
 export class SimpleTokens {
   readonly #options: SimpleTokensOptions;
   /** In the order of their deadlines: every use moves a token to the end. */
-  readonly #holders = new Map<string, Holder>();
+  readonly #holders: RecencyMap<string, Holder>;
 
   constructor(options: SimpleTokensOptions) {
     this.#options = options;
+    this.#holders = new RecencyMap(options.tokensMax);
   }
 
   get size(): number {
@@ -29,23 +32,18 @@ export class SimpleTokens {
 
   assign(token: string, username: string, nowMs: number): void {
     this.#dropExpired(nowMs);
-    this.#holders.delete(token);
     this.#holders.set(token, { username, deadlineMs: nowMs + this.#options.ttlMs });
-    if (this.#holders.size <= this.#options.tokensMax) return;
-    for (const oldest of this.#holders.keys()) {
-      this.#holders.delete(oldest);
-      return;
-    }
   }
 
   /** Returns the token's user and renews its TTL. undefined for an unknown or expired token. */
   use(token: string, nowMs: number): string | undefined {
-    const holder = this.#holders.get(token);
+    const holder = this.#holders.use(token);
     if (holder === undefined) return undefined;
-    this.#holders.delete(token);
-    if (holder.deadlineMs <= nowMs) return undefined;
+    if (holder.deadlineMs <= nowMs) {
+      this.#holders.delete(token);
+      return undefined;
+    }
     holder.deadlineMs = nowMs + this.#options.ttlMs;
-    this.#holders.set(token, holder);
     return holder.username;
   }
 

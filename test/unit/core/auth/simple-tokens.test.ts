@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { indexOfToken, simpleToken, SimpleTokens } from '#core/auth/simple-tokens.ts';
 
 const TTL_MS = 1000;
@@ -52,4 +52,14 @@ test('tokens can be invalidated per user or all at once', () => {
   expect(tokens.use('a.2', 1)).toBe('v');
   tokens.clear();
   expect(tokens.use('a.2', 1)).toBeUndefined();
+});
+
+test('using a token leaves no deleted entry in a hash table, where it would slow the next lookup', () => {
+  const tokens = tokensUpTo(10);
+  for (const token of ['a.1', 'a.2']) tokens.assign(token, 'u', 0);
+  const deletes = vi.spyOn(Map.prototype, 'delete');
+  const users = [tokens.use('a.1', 1), tokens.use('a.2', 2)];
+  const { length } = deletes.mock.calls;
+  deletes.mockRestore();
+  expect({ users, deletes: length }).toEqual({ users: ['u', 'u'], deletes: 0 });
 });
