@@ -62,6 +62,13 @@ export class Family<C extends Cell> {
     this.#children.delete(values.join('\u0000'));
   }
 
+  /** Forgets each combination in which this label has one of the values. */
+  removeLabelled(labelName: string, unwanted: ReadonlySet<string>): void {
+    const at = this.labelNames.indexOf(labelName);
+    if (at < 0) return;
+    for (const [key, { values }] of this.#children) if (unwanted.has(values[at] ?? '')) this.#children.delete(key);
+  }
+
   /** Forgets all. */
   clear(): void {
     this.#children.clear();
@@ -113,6 +120,11 @@ export class MetricRegistry {
   /** What is registered, in no order. */
   families(): readonly Pick<Family<Cell>, 'name' | 'type' | 'labelNames'>[] {
     return [...this.#families.values()];
+  }
+
+  /** As Family.removeLabelled, in every family. */
+  removeLabelled(labelName: string, unwanted: ReadonlySet<string>): void {
+    for (const family of this.#families.values()) family.removeLabelled(labelName, unwanted);
   }
 
   /** `update` runs before each scrape: for families whose label values come and go. */

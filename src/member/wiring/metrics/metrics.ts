@@ -41,7 +41,10 @@ export function collectServerMetrics(
   server.id.with(memberId.toString(16)).set(1);
   showFeatureGates(metrics, labels.featureGates);
   metrics.authRevision.collect(() => auth.revision);
-  registry.onExpose(() => showAlarms(metrics, member));
+  registry.onExpose(() => {
+    dropRemovedMembers(registry, metrics, member);
+    showAlarms(metrics, member);
+  });
   collectRaft(metrics, member);
   collectStore(metrics, member);
   collectWatches(metrics, hub);
@@ -53,6 +56,13 @@ export function collectServerMetrics(
 function showFeatureGates({ server }: EtcdMetrics, gates: FeatureGates): void {
   for (const [name, stage] of GATE_STAGES)
     server.featureEnabled.with(name, stage.toUpperCase()).set(gates[name] ? 1 : 0);
+}
+
+/** Runs at each scrape, because a transfer that fails after the removal creates its series again. */
+function dropRemovedMembers(registry: MetricRegistry, { server }: EtcdMetrics, { cluster }: Server): void {
+  const removed = new Set(cluster.removed().map((id) => id.toString(16)));
+  for (const label of ['To', 'From', 'Remote']) registry.removeLabelled(label, removed);
+  server.alarms.removeLabelled('server_id', removed);
 }
 
 /** As in etcd, an alarm's series appears when it is first raised, and stays at 0 once it is cleared. */
