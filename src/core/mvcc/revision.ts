@@ -13,6 +13,19 @@ const TOMBSTONE = 0x74;
 export const REVISION_BYTES = 17;
 const TOMBSTONE_BYTES = 18;
 
+/** Revisions are numbers, which are exact up to this one. etcd counts up to 2^63 - 1. */
+export const REVISION_MAX = Number.MAX_SAFE_INTEGER;
+
+/** Throws if the revision key of sound data is above REVISION_MAX. */
+export function checkRevisionLimit(key: Uint8Array): void {
+  if (getUint64BE(key, 0) <= REVISION_MAX) return;
+  const revision = new DataView(key.buffer, key.byteOffset).getBigUint64(0);
+  throw new Error(
+    `the data has revision ${revision}, above quorate's limit of ${REVISION_MAX} (2^53 - 1): ` +
+      'keep it on etcd, or copy its keys to a new cluster with `etcdctl make-mirror`',
+  );
+}
+
 export function encodeRevision(main: number, sub: number, tombstone = false): Uint8Array {
   const out = ROWS.take(tombstone ? TOMBSTONE_BYTES : REVISION_BYTES);
   putRevision(out, main, sub);

@@ -30,7 +30,7 @@ import type { PreviousVersions } from './previous-versions.ts';
 import type { RangeQuery, RangeResult, RangeSource } from './range.ts';
 import { RangeJob, rangeNow } from './range-job.ts';
 import { RangeStream } from './range-stream.ts';
-import { revisionMain } from './revision.ts';
+import { REVISION_MAX, revisionMain } from './revision.ts';
 import { StagedTxn } from './staged-txn.ts';
 import type { Snapshot } from './snapshot.ts';
 import { kvAt, prevKvOf, versionAt } from './version-lookup.ts';
@@ -174,6 +174,7 @@ export class MvccStore implements RangeSource {
       compactRev: this.#compactRev,
       versionAt: () => unreachable('a staged transaction makes no events'),
       ended: (main) => {
+        assert(main <= REVISION_MAX, 'the revision has passed the limit of 2^53 - 1');
         this.buffer.publish(stage);
         this.#counts = counts;
         this.#previous = { revision: main, versions: txn.previous };

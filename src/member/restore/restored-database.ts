@@ -4,7 +4,7 @@ import { utf8Encode } from '#core/base/utf8.ts';
 import { idText } from '#core/membership/cluster.ts';
 import { encodeMember } from '#core/membership/member.ts';
 import { APPLIED } from '#core/mvcc/meta.ts';
-import { encodeRevision } from '#core/mvcc/revision.ts';
+import { encodeRevision, REVISION_MAX } from '#core/mvcc/revision.ts';
 import type { File } from '#core/ports/file-system.ts';
 import type { Bootstrap } from '#server/raft/bootstrap.ts';
 import { encodeConfState } from '#server/raft/conf-state.ts';
@@ -16,6 +16,8 @@ import { bootConfState } from './restored-log.ts';
 import { mainRevision } from './snapshot-file.ts';
 
 const ROWS_PER_YIELD = 10_000;
+/** What a bump must leave for later writes: 30 years at 10,000 writes per second. */
+const SPARE_REVISIONS = 1e13;
 
 export interface RestoredDatabaseOptions {
   readonly first: Bootstrap;
@@ -51,13 +53,20 @@ export async function writeRestored(
       await new Promise((resolve) => void setImmediate(resolve));
     }
     if (name === 'key' && options.bumpRevision > 0) {
-      raised = (last === undefined ? 1 : mainRevision(last)) + options.bumpRevision;
+      raised = bumped(last === undefined ? 1 : mainRevision(last), options.bumpRevision);
       writer.add(encodeRevision(raised, 0), EMPTY);
     }
     writer.endBucket();
   }
   writer.finish();
   file.flush();
+}
+
+function bumped(revision: number, bump: number): number {
+  if (revision + bump <= REVISION_MAX - SPARE_REVISIONS) return revision + bump;
+  throw new Error(
+    `raising revision ${revision} by ${bump} leaves too few revisions below quorate's limit of ${REVISION_MAX} (2^53 - 1): use a smaller --bump-revision`,
+  );
 }
 
 /**

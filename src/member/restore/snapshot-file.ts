@@ -5,6 +5,7 @@ import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import type { File } from '#core/ports/file-system.ts';
 import { DatabaseError, DatabaseReader } from '#adapters/storage/bbolt/database-reader.ts';
 import { isGuard } from '#adapters/storage/bbolt/guard.ts';
+import { checkRevisionLimit } from '#core/mvcc/revision.ts';
 
 const SHA256_BYTES = 32;
 /** A database's size is a multiple of this, so the remainder reveals a trailing checksum. */
@@ -74,10 +75,11 @@ export async function checkHash(path: string, file: File, onProgress: (share: nu
   }
 }
 
-/** The main revision in a key of bucket `key`. Throws DatabaseError. */
+/** The main revision in a key of bucket `key`. Throws DatabaseError, or an Error if it is above the limit. */
 export function mainRevision(key: Uint8Array): number {
   if (key.length !== 17 && key.length !== 18) throw new DatabaseError(`bucket key: a key of ${key.length} bytes`);
   const main = getUint64BE(key, 0);
-  if (!Number.isSafeInteger(main)) throw new DatabaseError('bucket key: a key that is no revision');
+  if (main > 2 ** 63) throw new DatabaseError('bucket key: a key that is no revision');
+  checkRevisionLimit(key);
   return main;
 }

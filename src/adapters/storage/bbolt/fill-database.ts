@@ -3,6 +3,7 @@ import { steppedBy, type Backend, type Batch, type Operations } from '#core/mvcc
 import { IndexBuilder } from '#core/mvcc/index-builder.ts';
 import { LiveIndexJob } from '#core/mvcc/live-index-job.ts';
 import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
+import { checkRevisionLimit } from '#core/mvcc/revision.ts';
 import { BucketRows } from './bucket-rows.ts';
 import type { DatabaseReader } from './database-reader.ts';
 import { VersionRow } from './version-row.ts';
@@ -64,6 +65,7 @@ function indexed(source: SourceRows, index: IndexBuilder): Operations {
     if (!source.next()) return false;
     if (source.table !== 'rev') return true;
     version.readRow(source.key, source.value);
+    checkRevisionLimit(source.key);
     index.add(source.value, version.keyStart, version.keyEnd, version, version.isTombstone);
     return true;
   });

@@ -8,8 +8,8 @@ import { DatabaseError } from './database-error.ts';
 
 const UNDERSCORE = 0x5f;
 const TOMBSTONE = 0x74;
-/** Main revisions are exact numbers below 2^53. */
-const MAIN_HIGH_MAX = 0x1f_ffff;
+/** Main revisions are positive 64-bit integers. One above REVISION_MAX is rounded here, but is no damage. */
+const MAIN_HIGH_MAX = 0x7fff_ffff;
 
 /** Reused for each row. The user key is in the row's value, from `keyStart` to `keyEnd`. */
 export class VersionRow extends KeyValueHead implements KeyVersion {

@@ -244,5 +244,5 @@ async function restoreSnapshot(args: Args, output: Output): Promise<string> {
 function wholeNumber(args: Args, name: string): number {
   const value = valueOf(args, name);
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
-  throw new BadArguments(`invalid argument for --${name}: a whole number, not less than 0`);
+  throw new BadArguments(`invalid argument for --${name}: a whole number, not less than 0 and below 2^53`);
 }
