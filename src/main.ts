@@ -6,8 +6,7 @@ import { ifReadable } from '#core/base/read-failure.ts';
 import { asError, messageOf } from '#core/base/thrown.ts';
 import { endProcess, endWhenIdle } from '#adapters/platform/end-process.ts';
 import { leaveEndSignals, onEndSignal } from '#adapters/platform/end-signals.ts';
-import { writeFileSync } from 'node:fs';
-import { basename } from 'node:path';
+import { nameProcess } from '#adapters/platform/process-name.ts';
 import type { RunMark } from '#member/bootstrap/repair/run-mark.ts';
 import { runSubcommand } from '#tools/cli/run-subcommand.ts';
 import { isSubcommand } from '#tools/cli/subcommands.ts';
@@ -185,19 +184,6 @@ function shutDown(config: ServerConfig, onFatal: OnFatal, notified?: Promise<voi
     () => endWhenIdle(0),
     (error: unknown) => onFatal('failed to stop', asError(error)),
   );
-}
-
-/**
- * Names the process for `pgrep` and `ps`: `quorate`, or `etcd` if it was invoked by that name. Node's default is
- * MainThread.
- */
-function nameProcess(): void {
-  const name = basename(process.argv[1] ?? '') === 'etcd' ? 'etcd' : 'quorate';
-  try {
-    writeFileSync('/proc/self/comm', name);
-  } catch {
-    // Unsupported or not permitted on this system. The name is only cosmetic.
-  }
 }
 
 function openLog({ log }: ServerConfig): RootLogger {

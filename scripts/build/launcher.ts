@@ -23,7 +23,7 @@ while [ -L "$self" ]; do
   case $link in /*) self=$link ;; *) self=\${self%/*}/$link ;; esac
 done
 dir=\${self%/*}
-export ${defaults.join(' ')}
+export QUORATE_RUN_AS="$0" ${defaults.join(' ')}
 ${node === ANY_NODE ? versionCheck : ''}exec ${node} ${nodeOptions.join(' ')} "${bundle}" "$@"
 `;
 }

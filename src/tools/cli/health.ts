@@ -14,6 +14,8 @@ import { withoutProgram } from '#adapters/config/commands.ts';
 import type { NamedFile } from '#core/ports/tls-settings.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { UrlAddress } from '#adapters/config/url-address.ts';
+import { findOption } from '#adapters/config/options.ts';
+import { argumentsIn } from '#adapters/platform/process-name.ts';
 
 const PATH = '/readyz';
 const TIMEOUT_MS = 4000;
@@ -73,22 +75,26 @@ export async function healthOfProcess(pid: number, proc = '/proc'): Promise<Heal
 }
 
 function configOf(processDir: string): ServerConfig {
-  const words = readFileSync(join(processDir, 'cmdline'), 'utf8').split('\0').slice(0, -1);
+  const commandLine = readFileSync(join(processDir, 'cmdline'), 'utf8');
   const variables = readFileSync(join(processDir, 'environ'), 'utf8').split('\0').slice(0, -1);
   const env = Object.fromEntries(
     variables.map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1)]),
   );
-  // node, its options, the bundle, the server's flags.
-  const program = words.findIndex((word, i) => i > 0 && !word.startsWith('-'));
-  const flags = withoutProgram(words.slice(program + 1));
+  const flags = withoutProgram(argumentsIn(commandLine, needsValue));
   const command = parseCommandLine(
     flags,
     env,
     (path) => readFileSync(resolvePath(join(processDir, 'cwd'), path)),
     () => true,
   );
-  if (command.kind !== 'run') throw new Error(`that process is not a server: ${words.join(' ')}`);
+  if (command.kind !== 'run')
+    throw new Error(`that process is not a server: ${commandLine.replaceAll('\0', ' ').trimEnd()}`);
   return command.config;
+}
+
+function needsValue(argument: string): boolean {
+  const [, name = ''] = /^--?(.+)/.exec(argument) ?? [];
+  return (findOption(name)?.spec.type ?? 'bool') !== 'bool';
 }
 
 /** Prefers a URL without TLS, and a metrics URL over a client URL. */
