@@ -7,6 +7,8 @@ import { duration } from './format.ts';
 /** Where API servers keep their objects: those of most distributions, and OpenShift's. */
 const OBJECTS = ['/registry/', '/kubernetes.io/', 'kubernetes.io/'];
 const MARK = 'k8s\0';
+/** The API server's compression frame, which only the server decodes. */
+const FRAME_MARK = '\0k8s';
 /** The beginning of a runtime.Unknown: the length of its first field, TypeMeta, and within that apiVersion and kind. */
 const TYPE_META = /^k8s\0\n.\n.([\w./-]*)[^\w./-].(\w+)/s;
 const JSON_KIND = /"kind"\s*:\s*"Secret"/;
@@ -23,6 +25,7 @@ export function isSecretKey(key: Uint8Array): boolean {
 /** Recognises a Secret by its key or, for API servers with a custom prefix, by its value. */
 export function isSecret({ key, value }: Pick<KeyValue, 'key' | 'value'>): boolean {
   if (isSecretKey(key)) return true;
+  if (startsWith(value, FRAME_MARK)) return utf8(key)?.includes('/secrets/') === true;
   if (isPacked(value)) return typeOf(value)?.kind === 'Secret';
   const text = value[0] === 0x7b ? utf8(value) : undefined;
   // Objects that refer to a Secret match JSON_KIND too, so confirm by parsing.
@@ -38,9 +41,9 @@ function isSecretJson(text: string): boolean {
   }
 }
 
-/** Whether the value is a protobuf-encoded Kubernetes object. */
+/** Whether the value is a protobuf-encoded or compressed Kubernetes object. */
 export function isPacked(value: Uint8Array): boolean {
-  return startsWith(value, MARK);
+  return startsWith(value, MARK) || startsWith(value, FRAME_MARK);
 }
 
 /** What kind of object this is, if it is one in protobuf. */
@@ -52,6 +55,7 @@ export function typeOf(value: Uint8Array): { readonly apiVersion: string; readon
 /** A one-line preview: the start of the value, or the type of a Kubernetes object. */
 export function preview({ value, isSecret: isHidden }: KeyValue, bytesMax: number): string {
   if (isHidden) return 'Secret';
+  if (startsWith(value, FRAME_MARK)) return 'Compressed object';
   const type = isPacked(value) ? typeOf(value) : undefined;
   return type === undefined ? escaped(value.subarray(0, bytesMax)) : `${type.apiVersion} ${type.kind}`;
 }

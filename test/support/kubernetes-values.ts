@@ -1,4 +1,6 @@
 /** Protobuf values as kube-apiserver stores them: a magic prefix, then the object wrapped in runtime.Unknown. */
+import { deflateRawSync } from 'node:zlib';
+import { crc32c } from '#core/base/crc32c.ts';
 
 export interface StoredObject {
   readonly apiVersion: string;
@@ -77,4 +79,16 @@ function varint(value: number): Buffer {
   let rest = value;
   for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes.push((rest % 0x80) | 0x80);
   return Buffer.from([...bytes, rest]);
+}
+
+/** An object as the API server's storage compression writes it. */
+export function compressed(object: Uint8Array, declaredBytes = object.length): Buffer {
+  return frame(1, Buffer.concat([integer(1, declaredBytes).subarray(1), deflateRawSync(object)]));
+}
+
+export function frame(algorithm: number, body: Uint8Array): Buffer {
+  const head = Buffer.from([...Buffer.from('\0k8s'), algorithm]);
+  const checksum = Buffer.alloc(4);
+  checksum.writeUInt32LE(crc32c(crc32c(0, head), body));
+  return Buffer.concat([head, checksum, body]);
 }

@@ -1,8 +1,9 @@
 /** Recognises the encoding of a stored value from its first bytes. */
 import { toBinaryString } from '../base/bytes.ts';
+import { isFramed } from './frame.ts';
 
 export type ValueEncoding =
-  | { readonly type: 'protobuf' | 'json' | 'cbor' | 'unknown' }
+  | { readonly type: 'protobuf' | 'json' | 'cbor' | 'framed' | 'unknown' }
   /** `provider` is `aescbc`, `aesgcm`, `secretbox` or `kms`. `keyName` names the key or the KMS plugin, and may be empty. */
   | { readonly type: 'encrypted'; readonly provider: string; readonly version: string; readonly keyName: string }
   | { readonly type: 'compressed'; readonly algorithm: string };
@@ -21,6 +22,7 @@ const HEAD_BYTES = 128;
 
 /** Does not check that the rest of the value is well formed. */
 export function encodingOf(value: Uint8Array): ValueEncoding {
+  if (isFramed(value)) return { type: 'framed' };
   const head = toBinaryString(value.subarray(0, HEAD_BYTES));
   if (head.startsWith(PROTOBUF_MAGIC)) return { type: 'protobuf' };
   if (head.startsWith('{')) return { type: 'json' };

@@ -7,6 +7,7 @@ import { WireError, WireReader } from '../base/wire.ts';
 import { decodeCbor } from './cbor.ts';
 import { encodingOf, PROTOBUF_MAGIC } from './encoding.ts';
 import { textOf } from './key.ts';
+import { unframed } from './frame.ts';
 
 export interface Fields {
   /** The size of the bytes that the accessors decode; 0 if these fields are decoded already. */
@@ -30,11 +31,12 @@ export interface StoredObject {
 
 /**
  * Returns what `read` extracts from the object, or undefined if the value is not a readable Kubernetes object.
- * JSON and CBOR are parsed in full, so a caller on the server's main thread must limit the size of `value`.
+ * A frame is inflated, and JSON and CBOR are parsed in full, so a caller on the server's main thread must limit the
+ * size of the object.
  */
 export function readObject<T>(value: Uint8Array, read: (object: StoredObject) => T): T | undefined {
   try {
-    const object = decodeObject(value);
+    const object = decodeObject(unframed(value));
     return object === undefined ? undefined : read(object);
   } catch (error) {
     if (error instanceof WireError || error instanceof SyntaxError) return undefined;

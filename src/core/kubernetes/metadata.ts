@@ -4,6 +4,7 @@
  */
 import { encodingOf } from './encoding.ts';
 import { readObject, type Fields } from './fields.ts';
+import { isFramed, unframed } from './frame.ts';
 
 export interface OwnerReference {
   readonly apiVersion: string;
@@ -40,7 +41,7 @@ export interface ObjectMetadata {
   readonly managers: readonly FieldManager[];
 }
 
-/** Returns undefined if the value is encrypted, compressed, malformed or not a Kubernetes object. See readObject for the cost. */
+/** Returns undefined if the value is encrypted, malformed or not a Kubernetes object. See readObject for the cost. */
 export function metadataOf(value: Uint8Array): ObjectMetadata | undefined {
   return readObject(value, ({ apiVersion, kind, fields }) => {
     const metadata = fields.message(1, 'metadata');
@@ -63,7 +64,9 @@ export function metadataOf(value: Uint8Array): ObjectMetadata | undefined {
 const PARSED_BYTES_MAX = 256 * 1024;
 
 /** As metadataOf, for the server's main thread: also returns undefined for a value that is too large to parse there. */
-export function quickMetadataOf(value: Uint8Array): ObjectMetadata | undefined {
+export function quickMetadataOf(stored: Uint8Array): ObjectMetadata | undefined {
+  const value = unframed(stored, PARSED_BYTES_MAX);
+  if (isFramed(value)) return undefined;
   const isProtobuf = encodingOf(value).type === 'protobuf';
   const parsed = isProtobuf
     ? readObject(value, ({ fields }) => fields.message(1, 'metadata').encodedBytes)

@@ -1,7 +1,7 @@
 /** Detects an API server's --etcd-prefix from what it has stored. A root is such a prefix with a final slash. */
 import { copyBytes, equalBytes, startsWithBytes, toBinaryString } from '../base/bytes.ts';
 import { encodingOf } from './encoding.ts';
-import { metadataOf, type ObjectMetadata } from './metadata.ts';
+import { metadataOf, quickMetadataOf, type ObjectMetadata } from './metadata.ts';
 
 /** Common built-in types, which identify a root even if the value is encrypted. `routes` is OpenShift's. */
 const NAMESPACED =
@@ -20,8 +20,11 @@ const TYPE_PATH = new RegExp(`^(?:[^/]*\\.[^/]*|${NAMESPACED}|${CLUSTER_SCOPED})
  * built-in type indicates its group's path; `Roots` discards that. See readObject for the cost.
  */
 export function rootOf(key: Uint8Array, value: Uint8Array): Uint8Array | undefined {
-  const metadata = metadataOf(value);
-  if (metadata === undefined && encodingOf(value).type !== 'encrypted') return undefined;
+  const { type } = encodingOf(value);
+  // The size of a frame does not bound the cost of reading it.
+  const metadata = type === 'framed' ? quickMetadataOf(value) : metadataOf(value);
+  // Any application may write a value of an unknown encoding, so that is no sign of an API server.
+  if (metadata === undefined && type !== 'encrypted' && type !== 'framed') return undefined;
   const path = toBinaryString(key);
   const length = metadata === undefined ? path.search(BUILT_IN) : readableRootLength(path, metadata);
   return path.startsWith('/') && length > 0 ? key.subarray(0, length) : undefined;

@@ -130,7 +130,7 @@ class Collector {
       this.omittedDependents.push(event.key);
     } else if (isOwn && !event.isRoutine) {
       if (inScope(scope, key)) countSkip(this.#findings, 'otherDeletion');
-      if (isOpaque(previous.value)) this.opaqueDeletes++;
+      if (event.root !== undefined && isOpaque(previous.value)) this.opaqueDeletes++;
     }
   }
 

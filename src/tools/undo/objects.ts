@@ -4,6 +4,7 @@ import { readObject } from '#core/kubernetes/fields.ts';
 import { parseKey, textOf, type ObjectKey } from '#core/kubernetes/key.ts';
 import { metadataOf, type ObjectMetadata } from '#core/kubernetes/metadata.ts';
 import { encodingOf } from '#core/kubernetes/encoding.ts';
+import { unframed } from '#core/kubernetes/frame.ts';
 import { keyAt, type History } from './history.ts';
 import { registryKey, type Scope } from './scope.ts';
 
@@ -41,10 +42,10 @@ export function isTerminating(value: Uint8Array): boolean {
   return metadataOf(value)?.deletionSeconds !== undefined;
 }
 
-/** Whether the API server has transformed the value, so that its metadata cannot be read. */
+/** Whether an object's metadata is hidden. Undo treats every encoding that it cannot read like encryption. */
 export function isOpaque(value: Uint8Array): boolean {
-  const { type } = encodingOf(value);
-  return type === 'encrypted' || type === 'compressed';
+  const { type } = encodingOf(unframed(value));
+  return value.length > 0 && type !== 'protobuf' && type !== 'json' && type !== 'cbor';
 }
 
 /** The objects that kube-controller-manager creates as soon as it sees a namespace without them. */

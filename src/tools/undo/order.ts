@@ -25,7 +25,7 @@ const WORKLOADS = [
 
 export function orderSteps(steps: readonly Step[]): Step[][] {
   const writes = steps.filter(({ action }) => action !== 'remove');
-  const hasOpaque = writes.some(({ value }) => value !== undefined && isOpaque(value));
+  const hasOpaque = writes.some(({ object, value }) => object !== undefined && value !== undefined && isOpaque(value));
   const rank = (step: Step): number => rankOf(step, hasOpaque);
   writes.sort((a, b) => rank(a) - rank(b) || a.createRevision - b.createRevision);
   const removals = steps

@@ -100,7 +100,7 @@ function encryptionWarnings({ scope }: UndoRequest, writes: readonly Step[], fin
   const opaque = writes.filter(isOpaqueObject);
   if (opaque.length === 0) return [];
   const limits = [
-    `${opaque.length} of the values are encrypted or compressed, and are written byte for byte: the API server must still have their keys`,
+    `${opaque.length} of the values are encrypted or in an unknown encoding, and are written byte for byte: the API server must still have their keys`,
   ];
   if (scope.namespaces.length === 0 || findings.hasUncheckedVersions === true)
     limits.push(

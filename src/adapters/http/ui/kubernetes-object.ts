@@ -9,10 +9,11 @@ const LABELS_MAX = 64;
 
 /** Returns undefined if the value is neither a Kubernetes object, nor encrypted or compressed. */
 export function objectFacts(value: Uint8Array): ObjectFacts | undefined {
-  const opaque = opaqueText(value);
-  if (opaque !== undefined) return { apiVersion: '', kind: '', name: '', namespace: '', labels: [], opaque };
   const metadata = quickMetadataOf(value);
-  if (metadata === undefined) return undefined;
+  if (metadata === undefined) {
+    const opaque = opaqueText(value);
+    return opaque === undefined ? undefined : { apiVersion: '', kind: '', name: '', namespace: '', labels: [], opaque };
+  }
   const { apiVersion, kind, name, namespace, labels, createdSeconds } = metadata;
   return {
     apiVersion,
@@ -26,6 +27,7 @@ export function objectFacts(value: Uint8Array): ObjectFacts | undefined {
 
 function opaqueText(value: Uint8Array): string | undefined {
   const encoding = encodingOf(value);
+  if (encoding.type === 'framed') return 'Compressed by the API server';
   if (encoding.type === 'compressed') return `Compressed (${encoding.algorithm})`;
   if (encoding.type !== 'encrypted') return undefined;
   const { provider, version, keyName } = encoding;

@@ -101,7 +101,7 @@ function valueDetails(value: Uint8Array): string[] {
   if (encoding.type === 'encrypted') return [`encrypted with ${encoding.provider}`];
   if (encoding.type === 'compressed') return [`compressed with ${encoding.algorithm}`];
   const metadata = metadataOf(value);
-  if (metadata === undefined) return [];
+  if (metadata === undefined) return encoding.type === 'framed' ? ['compressed in an unknown format'] : [];
   const { kind, uid, deletionSeconds } = metadata;
   const manager = lastManager(metadata)?.manager;
   return [

@@ -73,7 +73,7 @@ describe('the list of deletions', () => {
 
   test('does not flag leased keys, Pods or fewer than ten keys as a bulk deletion', async () => {
     const keys = [...numbered('/app/'), ...numbered('/registry/pods/shop/'), ...numbered('/few/', 9)];
-    for (const key of keys) cluster.put(key, 'x');
+    for (const key of keys) cluster.put(key, '{}');
     for (const key of numbered('/leased/')) cluster.put(key, 'x', 1n);
     cluster.delete(...keys, ...numbered('/leased/'));
     expect((await deletionsIn(cluster)).map((row) => [text(row.prefix), isBulk(row)])).toEqual([

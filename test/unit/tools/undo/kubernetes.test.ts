@@ -4,7 +4,14 @@ import { applyPlan } from '#tools/undo/apply.ts';
 import type { Plan } from '#tools/undo/plan.ts';
 import type { UndoRequest } from '#tools/undo/request.ts';
 import type { Scope } from '#tools/undo/scope.ts';
-import { field, integer, message, storedObject, type StoredObject } from '../../../support/kubernetes-values.ts';
+import {
+  compressed,
+  field,
+  integer,
+  message,
+  storedObject,
+  type StoredObject,
+} from '../../../support/kubernetes-values.ts';
 import { MemoryCluster } from '../../../support/memory-cluster.ts';
 import { deletionsIn, planOn } from '../../../support/undo-requests.ts';
 import { text } from '../../../support/values.ts';
@@ -19,16 +26,19 @@ const DELETING = { deletionSeconds: 1_700_000_000 };
 let cluster: MemoryCluster;
 /** Which paths the API server encrypts. */
 let encrypts: RegExp;
+/** What the API server does to the other objects. */
+let transform: (value: Buffer) => Buffer;
 
 beforeEach(() => {
   cluster = new MemoryCluster();
   encrypts = /^$/;
+  transform = (value) => value;
 });
 
 /** An object's UID is its path, unless `fields` has another. */
 function put(path: string, fields: Partial<StoredObject> = {}): number {
   const value = storedObject({ apiVersion: 'v1', kind: 'Thing', name: path, uid: path, ...fields });
-  return cluster.put(ROOT + path, encrypts.test(path) ? `k8s:enc:aescbc:v1:k:${cluster.revision}` : value);
+  return cluster.put(ROOT + path, encrypts.test(path) ? `k8s:enc:aescbc:v1:k:${cluster.revision}` : transform(value));
 }
 
 const remove = (...paths: string[]): number => cluster.delete(...paths.map((path) => ROOT + path));
@@ -65,6 +75,22 @@ describe('undo of a namespace', () => {
     const { revision } = cluster;
     remove(...own, ...others);
     expect(paths(await plan(revision))).toEqual(own);
+  });
+
+  test.each([
+    ['compressed', compressed, ['pods/shop/bare']],
+    ['in an unknown encoding', (value: Buffer) => Buffer.from(value.toString('base64')), []],
+  ])('restores no terminating version and no managed Pod if the objects are %s', async (_, encode, pods) => {
+    transform = encode;
+    const claim = 'persistentvolumeclaims/shop/data';
+    for (const path of [NAMESPACE, ACCOUNT, claim, 'pods/shop/bare']) put(path);
+    const before = put('pods/shop/web', ownedBy('web'));
+    put(NAMESPACE, DELETING);
+    const terminating = put(claim, DELETING);
+    deleteNamespace(ACCOUNT, claim, 'pods/shop/bare', 'pods/shop/web');
+    const made = await plan(terminating);
+    expect(made.revision).toBe(before);
+    expect(paths(made)).toEqual([NAMESPACE, ACCOUNT, claim, ...pods]);
   });
 
   describe.each([
