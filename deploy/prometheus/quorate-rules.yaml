@@ -150,9 +150,9 @@ groups:
         expr: |
           topk by (job, instance) (1, deriv(quorate_prefix_live_bytes[10m]) + deriv(quorate_prefix_history_bytes[10m]) > 0)
           and on (job, instance)
-          predict_linear(etcd_mvcc_db_total_size_in_use_in_bytes[10m], 3600) > (etcd_server_quota_backend_bytes > 0)
+          predict_linear(quorate_quota_used_bytes[10m], 3600) > (etcd_server_quota_backend_bytes > 0)
           and on (job, instance)
-          etcd_mvcc_db_total_size_in_use_in_bytes > etcd_server_quota_backend_bytes / 2
+          quorate_quota_used_bytes > etcd_server_quota_backend_bytes / 2
         for: 1m
         labels:
           severity: critical

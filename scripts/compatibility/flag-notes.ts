@@ -25,7 +25,7 @@ const UNREADABLE_LIST =
 /** Supported flags that behave differently from etcd. */
 const FLAG_DIFFERENCES: Readonly<Record<string, string>> = {
   'quota-backend-bytes':
-    "Counts only pages in use, minus the 40 kB by which an empty database is larger than etcd's. The NOSPACE alarm clears itself once space is free, so that the cluster does not wait for an operator; `--auto-disarm=false` keeps etcd's behaviour.",
+    "Counts the stored rows, without the index and free space, so the file may exceed it. The NOSPACE alarm clears itself once space is free, so that the cluster does not wait for an operator; `--auto-disarm=false` keeps etcd's behaviour.",
   'force-new-cluster':
     'Refused while another member responds, because two clusters would have the same IDs. Commits the entire log, whereas etcd drops the uncommitted tail. Has no effect if it is still set at the next start, where it would remove the members that have joined since.',
   'log-outputs': '`systemd/journal` writes to stderr, which systemd passes on to the journal without priorities.',

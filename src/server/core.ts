@@ -30,12 +30,6 @@ import type { StorageWorker } from './state/storage-worker.ts';
 import type { VolumeGuard } from './state/volume-guard.ts';
 import { may } from './status.ts';
 
-/**
- * How much larger an empty database is than etcd's, because it has more tables. The quota excludes this overhead, which
- * could otherwise exhaust a quota of a few pages permanently.
- */
-const OVERHEAD_BYTES = 40 * 1024;
-
 export interface CoreLimits {
   /** An encoded log entry may not be larger (max-request-bytes). */
   readonly requestBytesMax: number;
@@ -79,7 +73,7 @@ export interface CoreDeps {
   readonly authenticator: Authenticator;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly pendingBytes: () => number;
+  readonly pendingDataBytes: () => number;
   readonly disk: StallDetector;
   /** undefined: free disk space is not checked. */
   readonly volumes: VolumeGuard | undefined;
@@ -125,15 +119,18 @@ export class ServerCore {
     return { ...response, header: this.header(response.header?.revision ?? this.#deps.store.currentRev) };
   }
 
-  /** Bytes that count against the quota: the backend's pages in use, plus writes that are not flushed yet. */
-  sizeBytes(): number {
-    return this.#deps.backend.sizeInUseBytes() + this.#deps.pendingBytes();
+  /**
+   * Bytes that count against the quota: the stored rows, and those that are not flushed yet. etcd needs more for the
+   * same rows, so a member never raises NOSPACE for data that fits the same quota in etcd.
+   */
+  quotaUsedBytes(): number {
+    return this.#deps.backend.dataBytes() + this.#deps.pendingDataBytes();
   }
 
   /** Whether a write of this cost fits both the quota and the disk. */
   hasRoom(costBytes: number): boolean {
     const { limits, volumes } = this.#deps;
-    if (this.sizeBytes() - OVERHEAD_BYTES + costBytes >= limits.quotaBytes) return false;
+    if (this.quotaUsedBytes() + costBytes >= limits.quotaBytes) return false;
     return volumes === undefined || volumes.hasRoom(costBytes);
   }
 

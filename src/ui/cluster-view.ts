@@ -84,6 +84,8 @@ export interface StatusView {
   readonly appliedIndex: number;
   readonly dbSizeBytes: number;
   readonly dbInUseBytes: number;
+  /** The data that counts against the quota. */
+  readonly quotaUsedBytes: number;
   /** 0: no quota, or the member does not say. */
   readonly quotaBytes: number;
   readonly errors: readonly string[];

@@ -99,15 +99,15 @@ function fillDatabase({ database, meter }: MemberRow, { status }: MemberView): v
   meter.hidden = quota === 0;
   if (status === undefined || quota === 0) return;
   // Free pages are reused, so they do not count against the quota.
-  meter.value = status.dbInUseBytes / quota;
-  const used = percent((100 * status.dbInUseBytes) / quota);
-  setTitle(meter, `${bytes(status.dbInUseBytes)} in use, ${used} of the quota; ${freeSpace(status)}`);
+  meter.value = status.quotaUsedBytes / quota;
+  const used = percent((100 * status.quotaUsedBytes) / quota);
+  setTitle(meter, `${bytes(status.quotaUsedBytes)} in use, ${used} of the quota; ${freeSpace(status)}`);
 }
 
 /** What may still be written before the quota refuses it. */
-export function freeSpace({ dbInUseBytes, quotaBytes }: StatusView): string {
+export function freeSpace({ quotaUsedBytes, quotaBytes }: StatusView): string {
   if (quotaBytes === 0) return 'no quota';
-  return `${bytes(Math.max(0, quotaBytes - dbInUseBytes))} free of ${bytes(quotaBytes)}`;
+  return `${bytes(Math.max(0, quotaBytes - quotaUsedBytes))} free of ${bytes(quotaBytes)}`;
 }
 
 function setRole(cell: HTMLElement | undefined, role: string): void {

@@ -86,7 +86,7 @@ export class Overview {
     this.#tile('Requests', `${short(requests)}/s`, `${short(failed ?? 0)}/s failed`);
     this.#tile('Latency p99', seconds(p99), 'server side');
     this.#tile('Watchers', count(watchers), `${short(events)} events/s`);
-    if (self?.status !== undefined) this.#tile('Space', bytes(self.status.dbInUseBytes), freeSpace(self.status));
+    if (self?.status !== undefined) this.#tile('Space', bytes(self.status.quotaUsedBytes), freeSpace(self.status));
     const { value, note } = integrityTile(metrics, now);
     this.#tile('Damage', value, note);
     this.#tile('Memory', bytes(memory), `${percent(cpu)} CPU`);

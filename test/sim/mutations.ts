@@ -357,6 +357,7 @@ function backendMethods(backend: Backend): Backend {
     commit: (batch, done) => backend.commit(batch, done),
     defragment: (done) => backend.defragment(done),
     sizeBytes: () => backend.sizeBytes(),
+    dataBytes: () => backend.dataBytes(),
     sizeInUseBytes: () => backend.sizeInUseBytes(),
     close: () => backend.close(),
   };

@@ -2,7 +2,7 @@
 import { assert } from '#core/base/assert.ts';
 import { compareBytes, copyBytes } from '#core/base/bytes.ts';
 import { DamagedDataError } from '#core/base/damage.ts';
-import { type ValueVisitor, ALL_TABLES } from '#core/mvcc/backend.ts';
+import { type ValueVisitor, ALL_TABLES, isDataTable } from '#core/mvcc/backend.ts';
 import type { Backend, BackendImage, BackendView, Batch, Cursor, Table } from '#core/mvcc/backend.ts';
 import { imageOf, rowsOf } from './memory-image.ts';
 import { SortedRows } from './sorted-rows.ts';
@@ -110,6 +110,12 @@ export class MemoryBackend implements Backend {
   sizeInUseBytes(): number {
     let bytes = FIXED_BYTES;
     for (const rows of this.#tables.values()) bytes += rows.bytes;
+    return bytes;
+  }
+
+  dataBytes(): number {
+    let bytes = 0;
+    for (const [table, rows] of this.#tables) if (isDataTable(table)) bytes += rows.bytes;
     return bytes;
   }
 

@@ -33,6 +33,13 @@ export const TABLES = [
 /** Table `journal` belongs to the storage format (storage/database/journal.ts). MVCC neither reads nor writes it. */
 export const ALL_TABLES = [...TABLES, 'journal'] as const;
 export type Table = (typeof ALL_TABLES)[number];
+/** The tables that index `rev`. etcd keeps their content in memory. */
+export const INDEX_TABLES: ReadonlySet<Table> = new Set(['cur', 'hist', 'runs', 'leaseKeys']);
+
+/** Whether etcd stores this table too, so that its rows count against the quota. */
+export function isDataTable(table: Table): boolean {
+  return table !== 'journal' && !INDEX_TABLES.has(table);
+}
 
 /** Moves over the rows of one table in key order. Invalid once its view is closed. */
 export interface Cursor {
@@ -169,6 +176,8 @@ export interface Backend {
   sizeBytes(): number;
   /** Bytes allocated less those free for reuse. */
   sizeInUseBytes(): number;
+  /** The part of the bytes in use that counts against the quota: the rows of the data tables (isDataTable). */
+  dataBytes(): number;
   /**
    * Rewrites the store without its free pages, while reads go on. The caller commits nothing until `done`. Views opened
    * before stay valid until closed. If `check` fails, the store stays unchanged.

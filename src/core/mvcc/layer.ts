@@ -6,11 +6,12 @@
  * Readers see only Layer. A writer chooses MapLayer for rows in any order, or AppendLayer for rows in key order.
  */
 import { EMPTY } from '../base/bytes.ts';
-import type { Table } from './backend.ts';
+import { isDataTable, type Table } from './backend.ts';
 import { mergeRows } from './merged-rows.ts';
 import { PackedRows } from './packed-rows.ts';
 import { RowMap } from './row-map.ts';
 import type { RowSequence, SortedRows } from './sorted-rows.ts';
+import { DELETED } from './row-bytes.ts';
 
 /**
  * A row's memory besides its bytes: its slot in the sort order, the object of a long value, and its commit instruction.
@@ -18,18 +19,23 @@ import type { RowSequence, SortedRows } from './sorted-rows.ts';
 const ROW_OVERHEAD_BYTES = 160;
 const PACKED_OVERHEAD_BYTES = 8;
 const REPLACED_OVERHEAD_BYTES = 8;
+/** A stored row's offset and key length. */
+const STORED_OVERHEAD_BYTES = 8;
 
 export interface Layer {
   readonly tables: ReadonlyMap<Table, SortedRows>;
   readonly rows: number;
   /** Approximate memory use. */
   readonly bytes: number;
+  /** About how much the rows will add to Backend.dataBytes. Deletions are not subtracted. */
+  readonly dataBytes: number;
 }
 
 export class MapLayer implements Layer {
   readonly tables = new Map<Table, RowMap>();
   rows = 0;
   bytes = 0;
+  dataBytes = 0;
 
   set(table: Table, key: Uint8Array, value: Uint8Array): void {
     let map = this.tables.get(table);
@@ -38,7 +44,10 @@ export class MapLayer implements Layer {
       this.tables.set(table, map);
     }
     const isNew = map.set(key, value);
-    if (isNew) this.rows++;
+    if (isNew) {
+      this.rows++;
+      this.dataBytes += dataBytesOf(table, key, value);
+    }
     // The row that is replaced stays in memory.
     this.bytes += key.length + value.length + (isNew ? ROW_OVERHEAD_BYTES : REPLACED_OVERHEAD_BYTES);
   }
@@ -49,6 +58,7 @@ export class MapLayer implements Layer {
     for (const [table, rows] of this.tables) out.tables.set(table, rows.fork());
     out.rows = this.rows;
     out.bytes = this.bytes;
+    out.dataBytes = this.dataBytes;
     return out;
   }
 }
@@ -58,6 +68,7 @@ export class AppendLayer implements Layer {
   readonly tables = new Map<Table, PackedRows>();
   rows = 0;
   bytes = 0;
+  dataBytes = 0;
 
   /** Appends a copy of the row. Returns false if it does not sort after all rows of its table. */
   append(table: Table, key: Uint8Array, value: Uint8Array): boolean {
@@ -69,6 +80,7 @@ export class AppendLayer implements Layer {
     if (!packed.append(key, value)) return false;
     this.rows++;
     this.bytes += key.length + value.length + PACKED_OVERHEAD_BYTES;
+    this.dataBytes += dataBytesOf(table, key, value);
     return true;
   }
 
@@ -76,6 +88,10 @@ export class AppendLayer implements Layer {
   noteDeleted(table: Table, first: Uint8Array, last: Uint8Array): void {
     this.tables.get(table)?.noteDeleted(first, last);
   }
+}
+
+function dataBytesOf(table: Table, key: Uint8Array, value: Uint8Array): number {
+  return value !== DELETED && isDataTable(table) ? key.length + value.length + STORED_OVERHEAD_BYTES : 0;
 }
 
 /** A new layer with the rows of both; `newer` wins. */

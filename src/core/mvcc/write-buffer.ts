@@ -81,6 +81,11 @@ export class WriteBuffer implements ScanReader {
     return bytesOf(this.#flushing ?? []);
   }
 
+  /** About how much all rows that are not committed yet will add to Backend.dataBytes. */
+  get dataBytes(): number {
+    return this.#active.dataBytes + dataBytesOf(this.#frozen) + dataBytesOf(this.#flushing ?? []);
+  }
+
   get flushing(): boolean {
     return this.#flushing !== undefined;
   }
@@ -279,4 +284,8 @@ function isTooLargeToMerge({ rows, bytes }: Layer): boolean {
 
 function bytesOf(layers: readonly Layer[]): number {
   return layers.reduce((sum, layer) => sum + layer.bytes, 0);
+}
+
+function dataBytesOf(layers: readonly Layer[]): number {
+  return layers.reduce((sum, layer) => sum + layer.dataBytes, 0);
 }

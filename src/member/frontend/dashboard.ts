@@ -109,7 +109,7 @@ class MemberSource implements ClusterSource {
       })),
       members: cluster.members().map((member) => this.#known(member)),
       authEnabled: auth.enabled,
-      status: statusView(this.#maintenance.ownStatus()),
+      status: statusView(this.#maintenance.ownStatus(), this.#server.core.quotaUsedBytes()),
       ...(this.#backup !== undefined && { backups: this.#backup.view }),
     };
   }
@@ -141,7 +141,7 @@ class MemberSource implements ClusterSource {
           ...(token !== undefined && { metadata: { token } }),
           timeoutMs: timeoutMs / urls.length,
         });
-        return statusView(decodeStatusResponse(bytes));
+        return statusView(decodeStatusResponse(bytes), this.#server.core.quotaUsedBytes());
       } catch (error) {
         failure = error;
       }
@@ -166,7 +166,8 @@ class MemberSource implements ClusterSource {
   }
 }
 
-function statusView(status: StatusResponseInit): StatusView {
+/** Status has no field for `quotaUsedBytes`. All members hold the same data, so this member's count stands for theirs. */
+function statusView(status: StatusResponseInit, quotaUsedBytes: number): StatusView {
   return {
     version: status.version ?? '',
     leader: (status.leader ?? 0n).toString(16),
@@ -175,6 +176,7 @@ function statusView(status: StatusResponseInit): StatusView {
     appliedIndex: status.raftAppliedIndex ?? 0,
     dbSizeBytes: status.dbSize ?? 0,
     dbInUseBytes: status.dbSizeInUse ?? 0,
+    quotaUsedBytes,
     quotaBytes: status.dbSizeQuota ?? 0,
     errors: status.errors ?? [],
   };

@@ -90,7 +90,7 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
     }),
     clock,
     logger: logger.child('server'),
-    pendingBytes: () => buffer.bytes + buffer.flushingBytes,
+    pendingDataBytes: () => buffer.dataBytes,
     disk: makeStallDetector(deps, state, commitProgress),
     volumes,
     readers: platform.openReaders?.(state.backend, config.readerThreads, logger.child('readers')),

@@ -2,7 +2,7 @@
  * Keeps a member writable without an operator. Clears this member's NOSPACE alarm, and those of former members, when
  * space is free again. Defragments the database when free pages bring its file near the quota.
  *
- * The quota counts only pages in use. Free pages are reused, but a large value needs adjacent ones, so the file can
+ * The quota counts only the data. Free pages are reused, but a large value needs adjacent ones, so the file can
  * outgrow its content. Operators and etcd's alerts compare the file size with the quota.
  */
 import { AlarmType } from '#core/gen/rpc.ts';
@@ -15,7 +15,10 @@ const POLL_MS = 1000;
  */
 const HYSTERESIS_SHARE = 0.1;
 const HYSTERESIS_BYTES_MAX = 64 * 1024 ** 2;
-/** Shares of the quota. A file larger than FILE_SHARE is defragmented if that would free at least GAIN_SHARE. */
+/**
+ * Shares of the quota. Once the data and the free pages reach FILE_SHARE, the file is defragmented if that would free at
+ * least GAIN_SHARE. The index is left out, because it may keep the file above the quota.
+ */
 const FILE_SHARE = 0.8;
 const GAIN_SHARE = 0.1;
 /** The assumed copy rate of a slow disk, and the most that may be written, and so buffered, during the copy. */
@@ -114,9 +117,10 @@ export class QuotaMonitor {
   #isWorthRewriting(writtenBytes: number): boolean {
     const { backend, limits, clock, volumes } = this.#deps;
     const { quotaBytes } = limits;
-    if (backend.sizeBytes() < quotaBytes * FILE_SHARE || clock.monotonicMs() < this.#rewriteAgainMs) return false;
+    if (clock.monotonicMs() < this.#rewriteAgainMs) return false;
     const usedBytes = backend.sizeInUseBytes();
-    if (backend.sizeBytes() - usedBytes < quotaBytes * GAIN_SHARE) return false;
+    const freeBytes = backend.sizeBytes() - usedBytes;
+    if (freeBytes < quotaBytes * GAIN_SHARE || backend.dataBytes() + freeBytes < quotaBytes * FILE_SHARE) return false;
     // All members get here at once, and a copy that filled their volumes would stop the cluster.
     if (usedBytes + SPARE_BYTES_MIN > (volumes?.spareBytes ?? Infinity)) return false;
     const polls = (1000 / POLL_MS) * (1 + usedBytes / COPY_BYTES_PER_SECOND);

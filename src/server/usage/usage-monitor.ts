@@ -109,7 +109,7 @@ export class UsageMonitor implements StoreObserver {
     const report = await jobs.run(new WorkJob(buildReport(ledger, store, query, windowSeconds, this.#ledger)));
     authenticator.checkFresh(who);
     const { quotaBytes } = limits;
-    const database = { usedBytes: core.sizeBytes(), ...(Number.isFinite(quotaBytes) && { quotaBytes }) };
+    const database = { usedBytes: core.quotaUsedBytes(), ...(Number.isFinite(quotaBytes) && { quotaBytes }) };
     const warnings = [...idleQuotas(this.quotas, this.#ledger, scope), ...this.#undeclared(ledger.tree.grouping)];
     return { ...report, quotas, warnings, database };
   }

@@ -41,7 +41,7 @@ export function compareSettings(own: ShownSettings, voters: readonly MemberView[
 
 /** One member over its quota raises the alarm that stops the writes on all. */
 export function whyQuotaTooSmall(own: ShownSettings, members: readonly MemberView[]): string | undefined {
-  const bytes = Math.max(0, ...members.map(({ state }) => state?.databaseBytes ?? 0));
+  const bytes = Math.max(0, ...members.map(({ state }) => state?.quotaUsedBytes ?? state?.databaseBytes ?? 0));
   return Number(own[QUOTA]) <= bytes ? `${QUOTA} ${own[QUOTA]} is below the ${humanSize(bytes)} of data` : undefined;
 }
 

@@ -24,6 +24,8 @@ export interface MemberStatus {
 }
 
 export interface MemberState extends MemberStatus {
+  /** What it counts against its quota, if its metrics show that. At most about `databaseBytes`. */
+  readonly quotaUsedBytes?: number | undefined;
   /** It served a linearizable read, which proves that it has caught up and reaches a quorum. */
   readonly isServing: boolean;
   /** Such as `quorate 0.3.0` or `etcd 3.7.5`. */

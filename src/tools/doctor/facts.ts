@@ -160,3 +160,8 @@ export function isQuorate({ metrics }: Scrape): boolean {
 export function ageMs(scrape: Scrape, timestamp: string): number {
   return Math.max(0, scrape.nowMs - 1000 * (metric(scrape, timestamp) || metric(scrape, 'process_start_time_seconds')));
 }
+
+/** What the member counts against its quota. undefined for etcd, and for quorate up to 0.4.0. */
+export function quotaUsedBytes({ metrics }: Scrape): number | undefined {
+  return total(metrics, 'quorate_quota_used_bytes');
+}

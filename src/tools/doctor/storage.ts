@@ -7,6 +7,7 @@ import {
   known,
   metric,
   Missing,
+  quotaUsedBytes,
   type ClusterFacts,
   type MemberFacts,
   type ReportedState,
@@ -55,13 +56,17 @@ export function checkQuota(facts: ClusterFacts): Findings {
 function quotaFinding({ quotaBytes, usedBytes, fileBytes }: ReportedState, { scrape }: MemberFacts): Finding {
   if (quotaBytes instanceof Missing) return unknown(quotaBytes.reason, ADD_METRICS);
   if (quotaBytes <= 0) return note(`uses ${humanSize(usedBytes)}, and has no quota`, 'set --quota-backend-bytes');
-  // etcd counts free pages against the quota, and quorate does not.
-  const bytes = !(scrape instanceof Missing) && isQuorate(scrape) ? usedBytes : fileBytes;
+  // etcd counts its file against the quota. quorate counts its data, or up to 0.4.0 its pages in use.
+  const counted = !(scrape instanceof Missing) && isQuorate(scrape) ? (quotaUsedBytes(scrape) ?? usedBytes) : undefined;
+  const bytes = counted ?? fileBytes;
   const share = bytes / quotaBytes;
   const evidence = `${Math.floor(100 * share)}% of ${humanSize(quotaBytes)} used`;
   if (share < QUOTA_WARNING) return ok(evidence);
+  if (scrape instanceof Missing) return warning(`up to ${evidence}`, ADD_METRICS);
   const next =
-    usedBytes / quotaBytes < QUOTA_WARNING ? `\`etcdctl defrag\` frees ${humanSize(bytes - usedBytes)}` : FREE_SPACE;
+    (counted ?? usedBytes) / quotaBytes < QUOTA_WARNING
+      ? `\`etcdctl defrag\` frees ${humanSize(bytes - usedBytes)}`
+      : FREE_SPACE;
   return (share < QUOTA_FAILURE ? warning : failure)(evidence, next);
 }
 

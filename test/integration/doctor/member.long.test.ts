@@ -276,9 +276,8 @@ describe('doctor', { concurrent: true }, () => {
       [0.87, 'warning'],
       [0.98, 'failure'],
     ] as const) {
-      const { dbSizeInUse } = await client.status();
       await terminate(server);
-      await server.restart([`--quota-backend-bytes=${Math.round(Number(dbSizeInUse) / share)}`]);
+      await server.restart([`--quota-backend-bytes=${Math.round(1_000_000 / share)}`]);
       const { quota, compaction } = await examine(server);
       expect(quota).toMatch(new RegExp(`^${status} .*% of .* used`));
       expect(compaction).toBe(

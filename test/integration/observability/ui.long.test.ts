@@ -517,7 +517,7 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a member that writes a backup'
       const page = await open(`${server.clientUrl}/ui/`);
       await expect.poll(() => rows(page, 'Backups').count(), SOON).toBe(1);
       await expectText(page.getByRole('region', { name: 'Backups' }).getByRole('status'), /revision \d/);
-      await expectText(page.locator('[data-tile=Space]'), /[kM]B[\d.]+ GB free of 2\.15 GB$/);
+      await expectText(page.locator('[data-tile=Space]'), /\d [kM]?B[\d.]+ GB free of 2\.15 GB$/);
     } finally {
       await Promise.all(opened.map(({ page }) => page.goto('about:blank')));
       client.close();

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { EMPTY, equalBytes } from '#core/base/bytes.ts';
 import { SeededRandom } from '#core/base/random.ts';
-import { NoSpaceError, WriteBatch, type BackendView, type Table } from '#core/mvcc/backend.ts';
+import { isDataTable, NoSpaceError, WriteBatch, type BackendView, type Table } from '#core/mvcc/backend.ts';
 import { Database } from '#adapters/storage/database/database.ts';
 import { readJournal } from '#adapters/storage/database/journal.ts';
 import { ThreadViews } from '#adapters/storage/database/thread-views.ts';
@@ -126,6 +126,9 @@ test.each(Array.from({ length: SEEDS }, (_, at) => at + 1))(
       rig.open();
     }
     while (held.length > 0) release();
+    const rows = TABLES.filter(isDataTable).flatMap((table) => [...model.scan(table, EMPTY)]);
+    const sizes = rows.map(({ key, value }) => key.length + value.length + (value.length > 512 ? 16 : 8));
+    expect(rig.database.dataBytes()).toBe(sizes.reduce((sum, size) => sum + size, 0));
     expect(checkpointing).toBeGreaterThan(0);
     rig.database.close();
     rig.remove();

@@ -4,7 +4,7 @@ import { SeededRandom } from '#core/base/random.ts';
 import { ALL_TABLES, WriteBatch, type Table } from '#core/mvcc/backend.ts';
 import { runToEnd } from '#core/ports/job.ts';
 import { readApplied } from '#server/state/applied-state.ts';
-import { INDEX_TABLES } from '#adapters/storage/database/commit-plan.ts';
+import { INDEX_TABLES } from '#core/mvcc/backend.ts';
 import { verifyTables } from '#adapters/storage/database/verify.ts';
 import { examineWal, type ExaminedWal } from '#adapters/storage/wal/examine.ts';
 import { FRAME_ALIGN_BYTES } from '#adapters/storage/wal/format.ts';

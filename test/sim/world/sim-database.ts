@@ -240,6 +240,10 @@ class ProcessBackend implements StoredBackend {
     return this.#content.sizeBytes();
   }
 
+  dataBytes(): number {
+    return this.#content.dataBytes();
+  }
+
   sizeInUseBytes(): number {
     return this.#content.sizeInUseBytes();
   }

@@ -13,7 +13,7 @@ function member(id: string, raftIndex: number, appliedIndex: number): MemberView
     peerURLs: [],
     connectedMs: 1000,
     roundTripMs: 2,
-    status: { ...status, dbSizeBytes: 1000 + appliedIndex, dbInUseBytes: 10 },
+    status: { ...status, dbSizeBytes: 1000 + appliedIndex, dbInUseBytes: 10, quotaUsedBytes: 5 },
   };
 }
 

@@ -1,9 +1,9 @@
 /** Applies changed rows to a table by rewriting the blocks that they fall into. */
 import { assert } from '#core/base/assert.ts';
-import type { Reader, Table } from '#core/mvcc/backend.ts';
+import { isDataTable, type Reader, type Table } from '#core/mvcc/backend.ts';
 import { DELETED } from '#core/mvcc/row-bytes.ts';
 import type { RowSequence } from '#core/mvcc/sorted-rows.ts';
-import { type Block, BlockEncoder, encodeRow, summandOf } from './block.ts';
+import { type Block, BlockEncoder, encodeRow, rowBytes, summandOf } from './block.ts';
 import { BlockCutter } from './block-cutter.ts';
 import { BlockSource, blockKey } from './block-source.ts';
 import type { TableSums } from './table-sums.ts';
@@ -23,6 +23,8 @@ export interface RewriteBase {
   readonly sums: TableSums;
   /** A copy of `sums`, which the rewrite updates. */
   readonly nextSums: TableSums;
+  /** By how much the rows of the data tables have grown. The rewrite updates it. */
+  readonly growth: { dataBytes: number };
   readonly pageBytes: number;
 }
 
@@ -43,7 +45,7 @@ export function* rewriteTable(base: RewriteBase, table: Table, changes: RowSeque
   while (block !== undefined) {
     cutter ??= new BlockCutter(block.lower(), pageBytes);
     nextSums.add(table, -block.summand);
-    yield* mergeBlock(table, block, changes, cutter, nextSums);
+    yield* mergeBlock(table, block, changes, cutter, base);
     const upper: Uint8Array = block.upper();
     const changed: Block | undefined = changes.live ? source.find(changes.key) : undefined;
     const absorbed: Block | undefined = block.isLast ? undefined : nextInRun(source, upper, changed, cutter);
@@ -65,16 +67,24 @@ function* mergeBlock(
   block: Block,
   changes: RowSequence,
   cutter: BlockCutter,
-  sums: TableSums,
+  { nextSums: sums, growth }: RewriteBase,
 ): FileWrites {
+  const isData = isDataTable(table);
   let row = 0;
   for (; changes.live && block.endsAfter(changes.key); changes.next()) {
     const { key, value } = changes;
     assert(key.length > 0, 'empty key', { table });
     const found = block.search(key, row);
     for (const end = found >= 0 ? found : ~found; row < end; row++) cutter.add(block.row(row));
-    if (found >= 0) row++;
-    if (value !== DELETED) cutter.add(encodeRow(key, value));
+    if (found >= 0) {
+      if (isData) growth.dataBytes -= rowBytes(block.row(row));
+      row++;
+    }
+    if (value !== DELETED) {
+      const added = encodeRow(key, value);
+      if (isData) growth.dataBytes += rowBytes(added);
+      cutter.add(added);
+    }
     if (cutter.blocks.length > 0) yield* completedBlocks(table, cutter, sums);
   }
   for (; row < block.count; row++) cutter.add(block.row(row));

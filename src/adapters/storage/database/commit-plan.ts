@@ -1,7 +1,7 @@
 /** Turns one flush into LMDB writes: blocks, journal segments, and a slice of the checkpoint. */
 import { assert } from '#core/base/assert.ts';
 import { equalBytes } from '#core/base/bytes.ts';
-import { type Reader, TABLES, type Table } from '#core/mvcc/backend.ts';
+import { INDEX_TABLES, type Reader, TABLES, type Table } from '#core/mvcc/backend.ts';
 import { type Layer, rowsOf } from '#core/mvcc/layer.ts';
 import { mergeRows } from '#core/mvcc/merged-rows.ts';
 import { RowPacker } from '#core/mvcc/packed-layer.ts';
@@ -19,9 +19,6 @@ import {
   segmentWrite,
 } from './journal.ts';
 import { TableSums } from './table-sums.ts';
-
-/** The tables whose rows go through the journal. */
-export const INDEX_TABLES: ReadonlySet<Table> = new Set(['cur', 'hist', 'runs', 'leaseKeys']);
 
 /** A full segment wastes no part of a page. */
 const SEGMENT_BYTES = 16 * 1024 - HEADER_BYTES - CHECKSUM_BYTES;
@@ -51,6 +48,8 @@ export interface CommitBase extends IndexState {
   /** The rows that they hold. */
   readonly rows: Reader;
   readonly pageBytes: number;
+  /** Backend.dataBytes before the commit. */
+  readonly dataBytes: number;
 }
 
 /** Changes nothing that `base` can see, so a failed commit needs no rollback. */
@@ -76,7 +75,13 @@ export class CommitPlan {
     const rows = indexRows(layers);
     const sliceRows = Math.min(Math.max(Math.ceil(CHECKPOINT_PACE * rows), checkpointRowsMin), CHECKPOINT_ROWS_MAX);
     this.#base = base;
-    this.#rewriting = { file: base.file, pageBytes: base.pageBytes, sums, nextSums: new TableSums(sums.bytes) };
+    this.#rewriting = {
+      file: base.file,
+      pageBytes: base.pageBytes,
+      sums,
+      nextSums: new TableSums(sums.bytes),
+      growth: { dataBytes: 0 },
+    };
     this.#layers = layers;
     this.#older = beginsCheckpoint ? active : older;
     this.#slice = this.#older && checkpointSlice(this.#older.rows, base.checkpoint, sliceRows);
@@ -105,7 +110,8 @@ export class CommitPlan {
       older !== undefined ||
       this.#active.segments > this.#before.segments ||
       !equalBytes(sums.bytes, journal.sums.bytes);
-    const result = isChanged ? { active: this.#active, older: next && older, sums } : journal;
+    const dataBytes = Math.max(0, this.#base.dataBytes + this.#rewriting.growth.dataBytes);
+    const result = isChanged ? { active: this.#active, older: next && older, sums, dataBytes } : journal;
     if (isChanged) yield directoryWrite(result);
     this.result = { journal: result, checkpoint: next ?? CHECKPOINT_START };
   }

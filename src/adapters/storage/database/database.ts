@@ -72,7 +72,7 @@ export class Database implements StoredBackend {
     const layers = batch instanceof LayersBatch ? batch.layers : collect(batch.operations());
     const file = this.file.view();
     const rows = new DatabaseView(file, this.#index.journal);
-    const plan = new CommitPlan({ ...this.#index, file, rows, pageBytes }, layers, limits);
+    const plan = new CommitPlan({ ...this.#index, file, rows, pageBytes, dataBytes: this.dataBytes() }, layers, limits);
     const end = (): void => {
       this.#plan = undefined;
       rows.close();
@@ -128,6 +128,14 @@ export class Database implements StoredBackend {
 
   sizeInUseBytes(): number {
     return this.file.sizeInUseBytes();
+  }
+
+  /**
+   * A file without a count starts from the pages of its data tables, because counting would read all of it. The count
+   * then includes the padding of that time, but never exceeds the pages.
+   */
+  dataBytes(): number {
+    return Math.min(this.#index.journal.dataBytes ?? Infinity, this.file.dataBytes());
   }
 
   close(): void {

@@ -45,6 +45,11 @@ export interface Journal {
   readonly older: Generation | undefined;
   /** Stored with the directory, because every commit changes both. */
   readonly sums: TableSums;
+  /**
+   * Backend.dataBytes, also stored with the directory. undefined after a commit by 0.4.0 or earlier, which ignores the
+   * field and writes the directory without it. A stored count is therefore never stale.
+   */
+  readonly dataBytes: number | undefined;
 }
 
 export const CHECKSUM_BYTES = 4;
@@ -54,6 +59,9 @@ const DIRECTORY_KEY = new Uint8Array([0]);
 const PAIR_BYTES = 16;
 /** In the directory, the tables' sums follow the pairs of two generations. Generation 0 stands for none. */
 const SUMS_AT = 2 * PAIR_BYTES;
+/** The count of data bytes follows the sums of 14 tables. The sum of another table would have to go after it. */
+const COUNT_AT = SUMS_AT + 14 * 4;
+const COUNT_BYTES = 8;
 
 export function emptyGeneration(number: number): Generation {
   return { number, segments: 0, bytes: 0, rows: new MapLayer() };
@@ -72,7 +80,7 @@ export function readJournal(file: Reader, known?: Journal): Journal {
   const directory = readRow(file, DIRECTORY_KEY);
   if (directory === undefined) {
     if (file.cursor('journal').seek(EMPTY)) throw new DamagedDataError('journal', 'its directory is missing');
-    return { active: emptyGeneration(1), older: undefined, sums: new TableSums() };
+    return { active: emptyGeneration(1), older: undefined, sums: new TableSums(), dataBytes: 0 };
   }
   const knownGenerations = known === undefined ? [] : generationsOf(known);
   const read = (at: number): Generation => {
@@ -81,7 +89,8 @@ export function readJournal(file: Reader, known?: Journal): Journal {
     return extend(file, start ?? emptyGeneration(number), segments);
   };
   const hasOlder = directory.length > PAIR_BYTES && getUint64BE(directory, PAIR_BYTES) !== 0;
-  return { active: read(0), older: hasOlder ? read(PAIR_BYTES) : undefined, sums: sumsIn(directory) };
+  const dataBytes = directory.length < COUNT_AT + COUNT_BYTES ? undefined : getUint64BE(directory, COUNT_AT);
+  return { active: read(0), older: hasOlder ? read(PAIR_BYTES) : undefined, sums: sumsIn(directory), dataBytes };
 }
 
 /**
@@ -128,8 +137,15 @@ export function segmentWrite(generation: number, at: number, segment?: Uint8Arra
   return segment === undefined ? { table: 'journal', key, value: undefined } : rowWrite(key, segment);
 }
 
-function encodeDirectory({ active, older, sums }: Journal): Uint8Array {
-  return concatBytes(pair(active.number, active.segments), pair(older?.number ?? 0, older?.segments ?? 0), sums.bytes);
+function encodeDirectory({ active, older, sums, dataBytes }: Journal): Uint8Array {
+  const count = new Uint8Array(dataBytes === undefined ? 0 : COUNT_BYTES);
+  if (dataBytes !== undefined) putUint64BE(count, 0, dataBytes);
+  return concatBytes(
+    pair(active.number, active.segments),
+    pair(older?.number ?? 0, older?.segments ?? 0),
+    sums.bytes,
+    count,
+  );
 }
 
 function pair(first: number, second: number): Uint8Array {

@@ -4,7 +4,7 @@ import { isReadFailure } from '#core/base/read-failure.ts';
 import { EMPTY } from '#core/base/bytes.ts';
 import { DamagedDataError } from '#core/base/damage.ts';
 import { messageOf } from '#core/base/thrown.ts';
-import { TABLES, type BackendView } from '#core/mvcc/backend.ts';
+import { INDEX_TABLES, TABLES, type BackendView } from '#core/mvcc/backend.ts';
 import { RowSum, checkIndexes } from '#core/mvcc/index-check.ts';
 import type { Work } from '#core/ports/job.ts';
 import type { Finding } from '#core/ports/verifier.ts';
@@ -15,7 +15,6 @@ import { auditCommit } from '../lmdb/page-audit.ts';
 import { PageView } from '../lmdb/reader/page-view.ts';
 import { pagesOfFile, type StoredPages } from '../lmdb/shared-pages.ts';
 import { BlockView } from './block-view.ts';
-import { INDEX_TABLES } from './commit-plan.ts';
 import { DatabaseView } from './database-view.ts';
 import { readJournal, readSums } from './journal.ts';
 

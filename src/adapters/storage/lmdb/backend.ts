@@ -174,6 +174,11 @@ export class LmdbBackend implements StoredBackend {
     return this.#environment.usage.usedBytes;
   }
 
+  /** In whole pages. */
+  dataBytes(): number {
+    return this.#environment.usage.dataBytes;
+  }
+
   openViews(): number {
     return this.#views.size;
   }

@@ -2,7 +2,7 @@
 import { closeSync } from 'node:fs';
 import { assert } from '#core/base/assert.ts';
 import { trackNativeWork } from '#core/base/native-work.ts';
-import { ALL_TABLES } from '#core/mvcc/backend.ts';
+import { ALL_TABLES, isDataTable } from '#core/mvcc/backend.ts';
 import type { Table } from '#core/mvcc/backend.ts';
 import { fittingMapBytes } from './address-space.ts';
 import { openFailure } from './failures.ts';
@@ -44,6 +44,11 @@ export interface EnvironmentOptions {
   readonly noSync: boolean;
 }
 
+export interface EnvironmentUsage extends FileUsage {
+  /** The pages that may hold rows of the data tables. */
+  readonly dataBytes: number;
+}
+
 export class Environment {
   readonly #env: NativeEnv;
   /** For the reserve and the storage thread. It stays open as long as a read transaction is. */
@@ -54,7 +59,7 @@ export class Environment {
   readonly #idleTxns: NativeTxn[] = [];
   /** Each with the ID of the commit that it reads, or of the one before. */
   readonly #activeTxns = new Map<NativeTxn, number>();
-  #usage: FileUsage;
+  #usage: EnvironmentUsage;
 
   /** Throws the system's error, with the path, if a file cannot be opened or read. */
   constructor(options: EnvironmentOptions) {
@@ -79,7 +84,7 @@ export class Environment {
   }
 
   /** As of the last commit that has ended. Does not ask the file system, which may hang. */
-  get usage(): FileUsage {
+  get usage(): EnvironmentUsage {
     return this.#usage;
   }
 
@@ -177,16 +182,27 @@ export class Environment {
   }
 
   /** Takes about 30 µs. */
-  #readUsage(): FileUsage {
+  #readUsage(): EnvironmentUsage {
     // The add-on reads statistics through the most recently created transaction, which must not be a pooled one.
     const txn = new native.Txn(this.#env, TXN_READ_ONLY);
     try {
       const root = this.#env.stat();
       let pages = META_PAGES + pagesOf(root) + pagesOf(this.#env.freeStat());
-      for (const table of this.#tables.values()) pages += pagesOf(table.stat());
+      let dataPages = 0;
+      for (const [name, table] of this.#tables) {
+        const tablePages = pagesOf(table.stat());
+        pages += tablePages;
+        if (name === LONG_KEYS || isDataTable(name)) dataPages += tablePages;
+      }
       const pageBytes = root.pageSize;
       const { lastTxnId, lastPageNumber } = this.#env.info();
-      return { txn: lastTxnId, pageBytes, endBytes: (lastPageNumber + 1) * pageBytes, usedBytes: pages * pageBytes };
+      return {
+        txn: lastTxnId,
+        pageBytes,
+        endBytes: (lastPageNumber + 1) * pageBytes,
+        usedBytes: pages * pageBytes,
+        dataBytes: dataPages * pageBytes,
+      };
     } finally {
       txn.abort();
     }

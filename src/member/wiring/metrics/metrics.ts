@@ -36,6 +36,9 @@ export function collectServerMetrics(
   const { limits, memberId, auth } = member;
   const { server } = metrics;
   server.quotaBackendBytes.set(Number.isFinite(limits.quotaBytes) ? limits.quotaBytes : 0);
+  registry
+    .gauge('quorate_quota_used_bytes', 'Bytes that count against the quota of the database.')
+    .collect(() => member.core.quotaUsedBytes());
   server.version.with(labels.etcdVersion).set(1);
   server.goVersion.with(labels.nodeVersion).set(1);
   server.id.with(memberId.toString(16)).set(1);

@@ -10,7 +10,7 @@ import { SystemNameService } from '#adapters/discovery/system-name-service.ts';
 import { parseMembers } from '#adapters/peer/member-json.ts';
 import { Refusal } from '../../cluster/steps.ts';
 import type { ClusterApi, ClusterView, ListedMember, MemberState, MemberStatus } from '../../cluster/view.ts';
-import { isQuorate, known, metric, type Scrape } from '../../doctor/facts.ts';
+import { isQuorate, known, metric, quotaUsedBytes, type Scrape } from '../../doctor/facts.ts';
 import { shownSettings } from '../../doctor/shown-settings.ts';
 import { Channel } from '../client/channel.ts';
 import { failureCause } from '../client/failure-cause.ts';
@@ -134,6 +134,7 @@ export class ClusterClient implements ClusterApi {
     const links = scrape?.metrics.get('etcd_network_active_peers') ?? [];
     const state: MemberState = {
       ...statusOf(url, response),
+      quotaUsedBytes: scrape && quotaUsedBytes(scrape),
       isServing: problem === undefined,
       release: safeText(releaseOf(scrape, response.version)),
       connectedTo: scrape && links.filter(({ value }) => value > 0).map(({ labels }) => labels['Remote'] ?? ''),

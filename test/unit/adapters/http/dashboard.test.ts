@@ -20,6 +20,7 @@ const STATUS: StatusView = {
   appliedIndex: 9,
   dbSizeBytes: 4096,
   dbInUseBytes: 1024,
+  quotaUsedBytes: 512,
   quotaBytes: 0,
   errors: [],
 };

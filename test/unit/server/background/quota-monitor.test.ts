@@ -32,11 +32,11 @@ beforeEach(() => {
   }
   usedBytes = 0;
   isChangedConcurrently = false;
-  const backend = { sizeBytes: () => usedBytes, sizeInUseBytes: () => usedBytes };
+  const backend = { sizeBytes: () => usedBytes, sizeInUseBytes: () => usedBytes, dataBytes: () => usedBytes };
   const limits = { quotaBytes: QUOTA };
   const store = { totals: { putBytes: 0 } };
   const shared = { alarms, backend, clock, cluster, limits, logger: silentLogger, memberId: SELF, store };
-  core = new ServerCore({ ...shared, pendingBytes: () => 0 } as unknown as CoreDeps);
+  core = new ServerCore({ ...shared, pendingDataBytes: () => 0 } as unknown as CoreDeps);
   vi.spyOn(core, 'raiseNoSpaceAlarm').mockImplementation((id) => {
     alarms.activate(id, NOSPACE);
     return Promise.resolve();
@@ -101,7 +101,7 @@ test('if another request clears its NOSPACE alarm first, it also clears the alar
 
 test('a defragmentation waits until its copy fits on the volume', async () => {
   const volumes = { refresh: () => {}, spareBytes: 4e8 };
-  const backend = { sizeBytes: () => 9e8, sizeInUseBytes: () => 5e8 };
+  const backend = { sizeBytes: () => 9e8, sizeInUseBytes: () => 5e8, dataBytes: () => 5e8 };
   const deps = { backend, clock, volumes, limits: { quotaBytes: 1e9 }, store: { totals: { putBytes: 0 } } };
   const rewrite = vi.fn<() => Promise<void>>(() => Promise.resolve());
   new QuotaMonitor(deps as unknown as QuotaMonitorDeps, { liftsAlarm: false, rewrite }).start();
@@ -110,4 +110,13 @@ test('a defragmentation waits until its copy fits on the volume', async () => {
   volumes.spareBytes = 6e8;
   await alarmsAfterChecks();
   expect(rewrite).toHaveBeenCalled();
+});
+
+test('a file that is near the quota only because of its index is not defragmented', async () => {
+  const backend = { sizeBytes: () => 9e8, sizeInUseBytes: () => 7e8, dataBytes: () => 3e8 };
+  const deps = { backend, clock, limits: { quotaBytes: 1e9 }, store: { totals: { putBytes: 0 } } };
+  const rewrite = vi.fn<() => Promise<void>>(() => Promise.resolve());
+  new QuotaMonitor(deps as unknown as QuotaMonitorDeps, { liftsAlarm: false, rewrite }).start();
+  await alarmsAfterChecks();
+  expect(rewrite).not.toHaveBeenCalled();
 });

@@ -181,7 +181,7 @@ export class NodeRig {
       requestIds,
       clock: this.clock,
       logger: silentLogger,
-      pendingBytes: () => 0,
+      pendingDataBytes: () => 0,
       disk: { isStalled: false },
     };
     this.core = new ServerCore(parts as unknown as CoreDeps);

@@ -1,0 +1,80 @@
+/** What counts against the quota, beside etcd and across a rollback. */
+import { expect, onTestFinished, test } from 'vitest';
+import { sample } from '../../support/metrics.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
+import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
+import { RawClient } from '../../support/raw-client.ts';
+import { startEtcd } from '../../support/real-etcd.ts';
+import { releaseCommit, releasedQuorate } from '../../support/released-quorate.ts';
+import { runQuorate } from '../../support/run-subcommand.ts';
+import type { ServerProcess } from '../../support/server-process.ts';
+
+const KEYS_PER_TXN = 50;
+
+function clientOf(server: ServerProcess): RawClient {
+  const client = new RawClient(server.endpoint);
+  onTestFinished(() => client.close());
+  return client;
+}
+
+async function fill(server: ServerProcess, keys: number, valueBytes: number): Promise<void> {
+  const client = clientOf(server);
+  for (let first = 0; first < keys; first += KEYS_PER_TXN) {
+    const success = Array.from({ length: KEYS_PER_TXN }, (_, at) => ({
+      request_put: { key: String(first + at).padStart(80, 'k'), value: 'v'.repeat(valueBytes) },
+    }));
+    await client.txn({ success });
+  }
+  // This commits the writes, and gives the smallest file.
+  await client.defragment();
+}
+
+const counted = (server: ServerProcess): Promise<number> => sample(server.endpoint, 'quorate_quota_used_bytes');
+
+test.skipIf(lacks(ETCD)).each([
+  ['a large index', 5000, 10],
+  ['much padding', 200, 16_500],
+])("data with %s fits a quota of the size of etcd's file", async (_, keys, valueBytes) => {
+  const server = await startEtcd();
+  onTestFinished(() => server.stop());
+  await fill(server, keys, valueBytes);
+  const { dbSize: quota } = await clientOf(server).status();
+  const flags = [`--quota-backend-bytes=${quota}`];
+
+  const command = quorateCommand();
+  await server.replaceWith({ ...command, args: [...command.args, ...flags] });
+  const client = clientOf(server);
+  await client.put({ key: 'k', value: 'v' });
+  expect((await client.status()).dbSizeInUse).toBeGreaterThan(quota);
+  const bytes = await counted(server);
+  expect(bytes).toBeGreaterThan(keys * (80 + valueBytes));
+  const { out } = await runQuorate('doctor', `--endpoints=${server.endpoint}`);
+  expect(Number(/quota .*?(\d+)% of/.exec(out)?.[1]) / 100).toBeCloseTo(bytes / Number(quota), 1);
+  await expect(client.put({ key: 'k', value: 'v'.repeat(Number(quota) - bytes) })).rejects.toThrow('space exceeded');
+
+  // Writes that are not flushed yet count no more than stored ones.
+  const fresh = await startQuorate({ flags: [...flags, '--backend-batch-interval=1h'] });
+  onTestFinished(() => fresh.stop());
+  await fill(fresh, keys, valueBytes);
+  expect((await counted(fresh)) / bytes).toBeCloseTo(1, 2);
+});
+
+test.skipIf(lacks(releaseCommit('0.4.0')))(
+  '0.4.0 uses a database that has the count, and its writes count afterwards',
+  { timeout: 180_000 },
+  async () => {
+    const server = await startQuorate();
+    onTestFinished(() => server.stop());
+    await fill(server, 2000, 10);
+    const bytes = await counted(server);
+    await server.replaceWith(await releasedQuorate('0.4.0'));
+    expect((await clientOf(server).range({ key: 'k', range_end: 'l' })).kvs).toHaveLength(2000);
+    await fill(server, 2000, 10);
+    await server.replaceWith(quorateCommand());
+    const estimate = await counted(server);
+    expect(estimate / bytes).toBeGreaterThan(2);
+    expect(estimate / bytes).toBeLessThan(2.3);
+    await fill(server, 2000, 10);
+    expect(((await counted(server)) - estimate) / bytes).toBeCloseTo(1, 1);
+  },
+);
