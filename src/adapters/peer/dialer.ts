@@ -45,7 +45,9 @@ class TlsPool extends https.Agent {
     options: PooledTlsOptions,
     onCreated?: (error: Error | null, socket: Duplex) => void,
   ): Duplex | null | undefined {
-    return super.createConnection({ ...options, ...options.peerTls?.dialOptions() }, onCreated);
+    const socket = super.createConnection({ ...options, ...options.peerTls?.dialOptions() }, onCreated);
+    if (socket) options.peerTls?.verifyServer(socket);
+    return socket;
   }
 }
 
@@ -136,8 +138,7 @@ export class Dialer {
   }
 
   #tlsOptions(connections: Connections | undefined): PooledTlsOptions {
-    if (connections !== undefined) return { agent: connections.https, peerTls: this.#tls };
-    return { ...this.#tls?.dialOptions(), agent: false };
+    return { agent: connections?.https ?? new TlsPool(), peerTls: this.#tls };
   }
 
   /** Times each phase of a dial on its own, so that a slow phase does not use up the time of the next. */

@@ -1,5 +1,6 @@
 /** The TLS interface of the peer transport. The implementation reloads renewed certificates transparently. */
 import type { Server } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 
 export interface PeerTls {
@@ -7,6 +8,8 @@ export interface PeerTls {
   createServer(options: { readonly onSecure: (socket: TLSSocket) => void }): Server;
   /** The client certificate and trusted CAs for one dial. */
   dialOptions(): ConnectionOptions;
-  /** Called for each failed dial, so that the next one can adapt. */
+  /** Called with the socket of each dial, before its handshake. */
+  verifyServer(socket: Duplex): void;
+  /** Called for each failed dial. */
   dialFailed?(error: Error, target: { readonly host: string; readonly port: number }): void;
 }

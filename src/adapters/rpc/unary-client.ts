@@ -5,6 +5,7 @@
 import { asError } from '#core/base/thrown.ts';
 import http2, { type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import type { LookupFunction } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { ConnectionOptions } from 'node:tls';
 import { receivedError, type Code } from '#core/base/etcd-error.ts';
 import { splitZone } from '#core/base/ip-address.ts';
@@ -15,7 +16,7 @@ export interface UnaryClientOptions {
   readonly clock: Clock;
   readonly lookup?: LookupFunction | undefined;
   /** Returns the client certificate and trusted CAs for each new https connection. Default: the system's CAs. */
-  readonly tls?: (() => ConnectionOptions) | undefined;
+  readonly tls?: { dialOptions(): ConnectionOptions; verifyServer(socket: Duplex): void } | undefined;
 }
 
 export interface UnaryRequest {
@@ -76,9 +77,11 @@ export class UnaryClient {
     const known = this.#sessions.get(key);
     if (known !== undefined && !known.session.closed && !known.session.destroyed) return known;
     const { tls, lookup } = this.#options;
-    const secure = origin.startsWith('https:') ? { ...tls?.(), ALPNProtocols: ['h2'] } : {};
+    const isSecure = origin.startsWith('https:');
+    const secure = isSecure ? { ...tls?.dialOptions(), ALPNProtocols: ['h2'] } : {};
     const dialing = { autoSelectFamilyAttemptTimeout: ADDRESS_ATTEMPT_MS, ...(lookup && { lookup }) };
     const session = http2.connect(origin, { ...secure, ...zoned, ...dialing }, (_, socket) => tuneSocket(socket));
+    if (isSecure) tls?.verifyServer(session.socket);
     session.unref();
     const pooled: PooledSession = { session, calls: 0, cancelIdle: () => {} };
     // Each call has its own error listener.

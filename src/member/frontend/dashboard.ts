@@ -1,6 +1,6 @@
 /** Supplies the dashboard with this member's state and the status of the other members. Loaded on first request. */
 import type { LookupFunction } from 'node:net';
-import type { ConnectionOptions } from 'node:tls';
+import type { TlsEndpoint } from '#adapters/platform/tls/tls-endpoint.ts';
 import { concatBytes } from '#core/base/bytes.ts';
 import { rangeOf } from '#core/apply/range-of.ts';
 import { decodeKeyValue, type KeyValue } from '#core/gen/mvccpb.ts';
@@ -34,6 +34,7 @@ type ShownServer = Pick<
   | 'authenticator'
   | 'clock'
   | 'cluster'
+  | 'core'
   | 'clusterId'
   | 'logger'
   | 'memberId'
@@ -50,7 +51,7 @@ export interface DashboardDeps {
   readonly usage: UsageMonitor;
   readonly clock: Clock;
   /** TLS options for connecting to other members' client URLs. */
-  readonly tls: (() => ConnectionOptions) | undefined;
+  readonly tls: TlsEndpoint | undefined;
   readonly lookup: LookupFunction;
   /** Lists the backup that the members write. Undefined if backups are off. */
   readonly listBackup: ListBackup | undefined;

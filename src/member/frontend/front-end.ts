@@ -179,7 +179,7 @@ export class FrontEnd {
         usage: this.usage,
         clock,
         lookup,
-        tls: tls && (() => tls.dialOptions()),
+        tls,
         listBackup,
       });
     };

@@ -8,7 +8,7 @@ import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { Dialer } from '#adapters/peer/dialer.ts';
 import { parsePeerAddress } from '#adapters/peer/peer-address.ts';
 import { DEFAULT_TIMING } from '#adapters/peer/timing.ts';
-import { isRefusal } from '#adapters/platform/tls/handshake-errors.ts';
+import { CertificateRefusal } from '#adapters/x509/verify-socket.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import type { Server } from '#server/core.ts';
 import { sleep } from '#server/sleep.ts';
@@ -35,7 +35,7 @@ export function peerHandshakeCheck(
     } catch (error) {
       // Silence proves nothing about certificates.
       const isRejected =
-        isRefusal(error as Error) || /^(?:ECONNRESET|EPIPE|EPROTO|ERR_SSL_)/.test(String(codeOf(error)));
+        error instanceof CertificateRefusal || /^(?:ECONNRESET|EPIPE|EPROTO|ERR_SSL_)/.test(String(codeOf(error)));
       return isRejected ? `${url}: ${messageOf(error)}` : undefined;
     }
   };

@@ -221,8 +221,8 @@ describeSecureServers(
       test('is accepted', () => expectBothPorts(rig(), quirk, true));
       test('is accepted if its trusted CA was signed with SHA-1', () =>
         expectBothPorts(rig(), `${quirk}, from a CA that was signed with SHA-1`, true));
-      test('is accepted by etcd but not by quorate if it is from a sub-CA sent in the chain', () =>
-        expectBothPorts(rig(), `${quirk}, from a sub-CA sent in the chain`, rig().process.kind === 'etcd'));
+      test('is accepted if it is from a sub-CA sent in the chain', () =>
+        expectBothPorts(rig(), `${quirk}, from a sub-CA sent in the chain`, true));
       test.each([
         'expired',
         'for server use only',

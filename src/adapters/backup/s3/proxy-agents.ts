@@ -61,8 +61,8 @@ export class TunnellingAgent extends HttpsAgent {
   /** CONNECT requests without a response yet. The pool does not know their sockets. */
   readonly #pending = new Set<ClientRequest>();
 
-  constructor(options: AgentOptions) {
-    super({ ...POOL, ...(options.ca !== undefined && { ca: options.ca }) });
+  constructor(options: AgentOptions, pool: { readonly maxCachedSessions?: number } = {}) {
+    super({ ...POOL, ...pool, ...(options.ca !== undefined && { ca: options.ca }) });
     this.#options = options;
   }
 

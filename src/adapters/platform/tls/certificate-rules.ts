@@ -32,16 +32,7 @@ export function whyNotAllowed(
 }
 
 /** Returns an error text if the certificate or another in its chain is revoked, otherwise undefined. */
-export function whyRevoked(revoked: ReadonlySet<string>, certificate: X509Certificate): string | undefined {
-  for (let at: X509Certificate | undefined = certificate; at !== undefined; at = issuerOf(at)) {
-    const serial = serialKey(at.serialNumber);
-    if (revoked.has(serial)) return `transport: certificate serial ${serial} revoked`;
-  }
-  return undefined;
-}
-
-/** The next certificate in the chain. undefined at its end, or for a certificate that is its own issuer. */
-function issuerOf(certificate: X509Certificate): X509Certificate | undefined {
-  const issuer = certificate.issuerCertificate;
-  return issuer === undefined || issuer.fingerprint256 === certificate.fingerprint256 ? undefined : issuer;
+export function whyRevoked(revoked: ReadonlySet<string>, chain: readonly X509Certificate[]): string | undefined {
+  const serial = chain.map(({ serialNumber }) => serialKey(serialNumber)).find((each) => revoked.has(each));
+  return serial === undefined ? undefined : `transport: certificate serial ${serial} revoked`;
 }

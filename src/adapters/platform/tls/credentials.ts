@@ -7,6 +7,7 @@ import { allowingWeakKeys } from '#core/base/tls-ciphers.ts';
 import type { KeyPairFiles, NamedFile, TlsSettings } from '#core/ports/tls-settings.ts';
 import { FileBacked, FileProblem, type FileSource } from './file-backed.ts';
 import { parseRevocationLists } from './revocation-list.ts';
+import { pemCertificates, TrustStore } from '../../x509/trust-store.ts';
 
 /** Used by both listeners and dialers. */
 export type TlsCredentials = Omit<SecureContextOptions, 'ca'> & {
@@ -14,6 +15,8 @@ export type TlsCredentials = Omit<SecureContextOptions, 'ca'> & {
   readonly key: Buffer | undefined;
   /** CA certificates in PEM. undefined: Node's bundled CAs. */
   readonly ca: string[] | undefined;
+  /** The same CAs. */
+  readonly trust: TrustStore;
 };
 
 export interface CredentialEvents {
@@ -24,7 +27,6 @@ export interface CredentialEvents {
 }
 
 const FASTEST = 'TLS_AES_128_GCM_SHA256';
-const PEM_CERTIFICATE = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]*-----END (?:TRUSTED )?CERTIFICATE-----/g;
 
 /** With `pair` undefined, no certificate is presented. Throws FileProblem. */
 export function fileBackedCredentials(
@@ -87,7 +89,7 @@ function credentialSource(
           );
         }
       }
-      return { ...protocolOptions(settings), cert, key, ca };
+      return { ...protocolOptions(settings), cert, key, ca, trust: new TrustStore(ca ?? tls.getCACertificates()) };
     },
   };
 }
@@ -125,10 +127,6 @@ function certificatesIn(file: NamedFile, content: Buffer | undefined): string[] 
   if (blocks.length === 0) throw new FileProblem(file, 'it holds no certificate in PEM');
   for (const block of blocks) attempt(file, () => new X509Certificate(block));
   return blocks;
-}
-
-function pemCertificates(content: Buffer | undefined): string[] {
-  return content?.toString('latin1').match(PEM_CERTIFICATE) ?? [];
 }
 
 /** The operating system's CAs. undefined if it has none, in which case Node's bundled CAs apply. */

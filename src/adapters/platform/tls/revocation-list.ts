@@ -4,7 +4,7 @@
  * issuer.
  */
 
-import { DerError, DerReader, Tag } from './der-reader.ts';
+import { DerError, DerReader, Tag } from '../../x509/der-reader.ts';
 
 const PEM_BLOCK = /-----BEGIN X509 CRL-----([^-]*)-----END X509 CRL-----/g;
 

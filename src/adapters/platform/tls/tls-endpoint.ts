@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import type { ConnectionOptions, SecureContext, TLSSocket } from 'node:tls';
 import tls from 'node:tls';
 import type { LookupFunction, Server } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '#core/base/assert.ts';
 import { remoteOf } from '#core/base/ip-address.ts';
@@ -14,18 +15,14 @@ import { hostMismatch } from './certificate-names.ts';
 import { isFor, whyNotAllowed, whyRevoked } from './certificate-rules.ts';
 import { fileBackedCredentials, revocationSource, type TlsCredentials } from './credentials.ts';
 import { FileBacked, FileProblem } from './file-backed.ts';
-import { CertificateRefusal, isRefusal } from './handshake-errors.ts';
 import { sendBadCertificate } from './refusal-alert.ts';
-import { isIssuedByCa, SEEMS_SELF_SIGNED } from './fallback-verification.ts';
+import { CertificateRefusal, presentedChain, verifyServer } from '../../x509/verify-socket.ts';
 import { createTlsServer } from './tls-server.ts';
 import { WeakKeyLog } from './weak-key-log.ts';
 
 /** As in etcd. */
 const HANDSHAKE_TIMEOUT_MS = { client: 10_000, peer: 5_000 } as const;
 
-/** Limit on remembered peer certificates that passed only the fallback verification. */
-const FALLBACK_VERIFIED_MAX = 64;
-const FETCH_TIMEOUT_MS = 5000;
 const FOLLOW_UP_PAUSE_MS = 1000;
 
 interface DialTarget {
@@ -57,8 +54,6 @@ export class TlsEndpoint {
   readonly #dialing: FileBacked<TlsCredentials>;
   readonly #revoked: FileBacked<ReadonlySet<string>> | undefined;
   #dialingContext: { readonly from: TlsCredentials; readonly context: SecureContext } | undefined;
-  /** Peer certificates in PEM that passed only the fallback verification. Cleared when the TLS files change. */
-  #fallbackVerified: string[] = [];
   /**
    * A follow-up connection to a server whose certificate was rejected is in progress. There is at most one at a time.
    */
@@ -89,7 +84,7 @@ export class TlsEndpoint {
       onSecure,
       onRejected: (socket, remote, error) => {
         onRejected?.();
-        const certificate = socket?.destroyed === false ? socket.getPeerX509Certificate() : undefined;
+        const certificate = socket?.destroyed === false ? presentedChain(socket)[0] : undefined;
         limited.warn(`rejected connection on ${side} endpoint`, {
           'remote-addr': remote,
           'server-name': serverNameOf(socket),
@@ -100,12 +95,11 @@ export class TlsEndpoint {
     });
   }
 
-  /** Options for one dial, from the latest usable files. */
+  /** Options for one dial, from the latest usable files. Pass the new socket to verifyServer(). */
   dialOptions(): ConnectionOptions {
     const { settings } = this.#options;
     const from = this.#dialing.lastGood;
     if (this.#dialingContext?.from !== from) {
-      if (this.#dialingContext !== undefined) this.#fallbackVerified = [];
       this.#dialingContext = { from, context: tls.createSecureContext(from) };
     }
     return {
@@ -124,16 +118,16 @@ export class TlsEndpoint {
     };
   }
 
-  /**
-   * Call when a dial has failed. If the server's certificate was rejected, tries the fallback verification or sends the
-   * server an alert.
-   */
+  /** Makes a dial accept the chains that etcd accepts. Without this call, OpenSSL decides. */
+  verifyServer(socket: Duplex): void {
+    if (this.#options.settings.selfSigned === undefined) verifyServer(socket, this.#dialing.lastGood.trust);
+  }
+
+  /** Call when a dial has failed. If the server's certificate was rejected, sends the server an alert. */
   dialFailed(error: Error, target: DialTarget): void {
-    if (!isRefusal(error) || this.#isFollowingUp) return;
+    if (!(error instanceof CertificateRefusal) || this.#isFollowingUp) return;
     this.#isFollowingUp = true;
-    const seemsSelfSigned = 'code' in error && error.code === SEEMS_SELF_SIGNED;
     const followUp = async (): Promise<void> => {
-      if (seemsSelfSigned && (await this.#fetchAndVerify(target))) return;
       await sendBadCertificate(target);
       // Rate limit: members redial ten times a second.
       await sleep(FOLLOW_UP_PAUSE_MS, undefined, { ref: false });
@@ -141,43 +135,15 @@ export class TlsEndpoint {
     void followUp().finally(() => (this.#isFollowingUp = false));
   }
 
-  /**
-   * Fetches a seemingly self-signed certificate over a separate connection that carries no data, and runs the fallback
-   * verification. A certificate that passes becomes a trust anchor for later dials, which still undergo all other
-   * checks. Resolves to whether it passed.
-   */
-  #fetchAndVerify({ host, port }: DialTarget): Promise<boolean> {
-    const from = this.#dialing.lastGood;
-    const socket = tls.connect({
-      host,
-      port,
-      ...this.dialOptions(),
-      rejectUnauthorized: false,
-      timeout: FETCH_TIMEOUT_MS,
-    });
-    let isVerified = false;
-    socket.on('secureConnect', () => {
-      const certificate = socket.getPeerX509Certificate();
-      socket.destroy();
-      isVerified = certificate !== undefined && isIssuedByCa(certificate, from.ca ?? [], 'server');
-      if (certificate === undefined || !isVerified || this.#fallbackVerified.length >= FALLBACK_VERIFIED_MAX) return;
-      this.#fallbackVerified.push(certificate.toString());
-      const ca = [...(from.ca ?? []), ...this.#fallbackVerified];
-      this.#dialingContext = { from, context: tls.createSecureContext({ ...from, ca }) };
-    });
-    socket.on('timeout', () => socket.destroy());
-    socket.on('error', () => {});
-    return new Promise((resolve) => socket.on('close', () => resolve(isVerified)));
-  }
-
   async #whyRefused(socket: TLSSocket): Promise<string | undefined> {
     const { settings } = this.#options;
-    const certificate = socket.getPeerX509Certificate();
+    const chain = presentedChain(socket);
+    const [certificate] = chain;
     if (certificate === undefined) {
       // Defence in depth: TLS has already required a certificate, and a resumed session must be no exception.
       return settings.requiresCertificate ? "tls: client didn't provide a certificate" : undefined;
     }
-    const reason = whyNotAllowed(settings, certificate) ?? this.#whyRevoked(certificate);
+    const reason = whyNotAllowed(settings, certificate) ?? this.#whyRevoked(chain);
     if (reason !== undefined) return reason;
     this.#weakKeys.check(certificate, remoteOf(socket));
     const address = socket.remoteAddress;
@@ -187,10 +153,10 @@ export class TlsEndpoint {
   }
 
   /** Fails closed: an unreadable revocation list rejects every certificate, because any of them may be revoked. */
-  #whyRevoked(certificate: X509Certificate): string | undefined {
+  #whyRevoked(chain: readonly X509Certificate[]): string | undefined {
     if (this.#revoked === undefined) return undefined;
     try {
-      return whyRevoked(this.#revoked.latest, certificate);
+      return whyRevoked(this.#revoked.latest, chain);
     } catch (error) {
       if (error instanceof FileProblem) return error.message;
       throw error;

@@ -11,7 +11,7 @@ import type { TlsCredentials } from './credentials.ts';
 import { handshakeError } from './handshake-errors.ts';
 import { HandshakeGate } from './handshake-gate.ts';
 import { endRefused, rememberSecret } from './client-rejection.ts';
-import { needsFallbackVerification, isIssuedByCa } from './fallback-verification.ts';
+import { whyUnverified } from '../../x509/verify-socket.ts';
 
 export interface TlsServerOptions {
   readonly credentials: FileBacked<TlsCredentials>;
@@ -69,8 +69,9 @@ export function createTlsServer(options: TlsServerOptions): net.Server {
   if (requiresCertificate) deferRejection(tlsServer);
   tlsServer.on('secureConnection', (socket) => {
     over(socket);
-    if (requiresCertificate && !isVerified(socket, inUse)) {
-      const reason = handshakeError(new Error('not verified'), socket);
+    const reason = requiresCertificate ? whyUnverified(socket, inUse.trust, 'client') : undefined;
+    socket.authorized = requiresCertificate && reason === undefined;
+    if (reason !== undefined) {
       onRejected(socket, remoteOf(socket), reason);
       endRefused(socket, rawOf(socket), reason);
       return;
@@ -79,7 +80,7 @@ export function createTlsServer(options: TlsServerOptions): net.Server {
   });
   tlsServer.on('tlsClientError', (error, socket) => {
     over(socket);
-    onRejected(socket, remoteOf(rawOf(socket) ?? socket), handshakeError(error, socket));
+    onRejected(socket, remoteOf(rawOf(socket) ?? socket), handshakeError(error));
   });
   return net.createServer({ noDelay: true }, (socket) => {
     // Reading remoteAddress caches it, so that it is still available after the socket has closed.
@@ -101,33 +102,18 @@ export function trustEveryCa(server: tls.Server): void {
 }
 
 /**
- * Defers the rejection of an unverified certificate to isVerified(), by clearing a private field of the socket.
+ * Defers the rejection of an unverified certificate to the trust store, by clearing a private field of the socket.
  * `keylog` is the first event that exposes the socket. Creating the server with `rejectUnauthorized: false` would
  * instead let clients without a certificate finish the handshake, and they would get no alert.
  *
- * This fails closed (ADR 11). OpenSSL still verifies in full, and the `secureConnection` handler rejects
- * everything that isVerified() does not accept. If Node renames the field, its own rejection applies again, and only
- * the fallback verification and the alerts are lost.
+ * This fails closed (ADR 11). The `secureConnection` handler rejects everything that the trust store does not accept.
+ * If Node renames the field, a certificate must pass OpenSSL's verification too.
  */
 function deferRejection(server: tls.Server): void {
   server.on('keylog', (line, socket) => {
     rememberSecret(line, socket);
     (socket as unknown as { _rejectUnauthorized: boolean })._rejectUnauthorized = false;
   });
-}
-
-/**
- * Whether OpenSSL or the fallback verification accepts the client's certificate. In the second case, marks the socket
- * authorized.
- */
-function isVerified(socket: TLSSocket, { ca }: TlsCredentials): boolean {
-  if (socket.authorized) return true;
-  // Despite its type, this is a string.
-  const reason: unknown = socket.authorizationError;
-  const certificate = needsFallbackVerification(reason) ? socket.getPeerX509Certificate() : undefined;
-  if (certificate === undefined || !isIssuedByCa(certificate, ca ?? [], 'client')) return false;
-  socket.authorized = true;
-  return true;
 }
 
 async function admit(socket: TLSSocket, { whyRefused, onSecure, onRejected }: TlsServerOptions): Promise<void> {

@@ -15,7 +15,7 @@ const CAUSES: readonly (readonly [RegExp, string])[] = [
   [/certificate has expired/, "the server's certificate or its CA has expired"],
   [/certificate is not yet valid/, "the server's certificate is not valid yet: check the clocks"],
   [
-    /self.signed certificate|unable to (?:verify|get).* certificate|certificate signature failure/,
+    /unknown authority|self.signed certificate|unable to (?:verify|get).* certificate|certificate signature failure/,
     "the server's certificate is signed by an unknown CA: give the CA that issued it with --cacert",
   ],
   [

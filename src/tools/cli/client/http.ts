@@ -5,7 +5,9 @@ import { request as requestHttps, type RequestOptions } from 'node:https';
 import { isIP } from 'node:net';
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
 import { ForwardingAgent, TunnellingAgent } from '#adapters/backup/s3/proxy-agents.ts';
-import { clientContext } from '#adapters/discovery/channel-credentials.ts';
+import { clientContext, clientTrust } from '#adapters/discovery/channel-credentials.ts';
+import type { TrustStore } from '#adapters/x509/trust-store.ts';
+import { verifyServer } from '#adapters/x509/verify-socket.ts';
 import { CALL_TIMEOUT_MS, tlsFiles } from './channel.ts';
 import type { ConnectionSettings } from './options.ts';
 import type { Route } from './routes.ts';
@@ -24,19 +26,25 @@ export class HttpClient {
   readonly #agent: Agent;
   readonly #options: RequestOptions;
   readonly #timeoutMs: number;
+  readonly #trust: TrustStore | undefined;
 
   constructor({ target, isTls, serverName, proxy }: Route, settings: ConnectionSettings) {
     this.#isTls = isTls;
     this.#timeoutMs = settings.commandTimeoutMs || CALL_TIMEOUT_MS;
     const environment = { https_proxy: proxy?.href, http_proxy: proxy?.href };
     const agentOptions = { environment, ca: undefined, tunnelTimeoutMs: this.#timeoutMs };
-    this.#agent = isTls ? new TunnellingAgent(agentOptions) : new ForwardingAgent(agentOptions);
+    const files = isTls ? tlsFiles(settings) : undefined;
+    this.#trust = files && clientTrust(files);
+    // A resumed session presents no chain to verify.
+    this.#agent = isTls
+      ? new TunnellingAgent(agentOptions, { maxCachedSessions: 0 })
+      : new ForwardingAgent(agentOptions);
     const [, host, port] = /^dns:\[?(.*?)\]?:(\d+)$/.exec(target) ?? [];
     this.#options = {
       agent: this.#agent,
       ...(host === undefined ? { socketPath: target.slice('unix:'.length), host: serverName } : { host, port }),
       ...(serverName !== undefined && isIP(serverName) === 0 && { servername: serverName }),
-      ...(isTls && { secureContext: clientContext(tlsFiles(settings)), rejectUnauthorized: !settings.skipVerify }),
+      ...(files && { secureContext: clientContext(files), rejectUnauthorized: !settings.skipVerify }),
     };
   }
 
@@ -74,6 +82,9 @@ export class HttpClient {
 
   #send<T>(options: RequestOptions, read: (request: ClientRequest) => Promise<T>): Promise<T> {
     const request = (this.#isTls ? requestHttps : requestHttp)({ ...this.#options, ...options });
+    request.once('socket', (socket) => {
+      if (this.#trust !== undefined && !request.reusedSocket) verifyServer(socket, this.#trust);
+    });
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const timer = setTimeout(
       () => reject(new Error(`no response within ${this.#timeoutMs / 1000} s`)),

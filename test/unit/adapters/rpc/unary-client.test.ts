@@ -153,7 +153,7 @@ describe('with TLS', () => {
     const url = await serve(own);
     await expect(client.call(url, CALL)).rejects.toThrow(/certificate|issuer/);
     client.close();
-    client = new UnaryClient({ clock: new NodeClock(), tls: () => ({ ca }) });
+    client = new UnaryClient({ clock: new NodeClock(), tls: { dialOptions: () => ({ ca }), verifyServer: () => {} } });
     expect([...(await client.call(url, CALL))]).toEqual([1, 2, 3]);
   });
 });

@@ -1,7 +1,7 @@
 import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { DerError } from '#adapters/platform/tls/der-reader.ts';
+import { DerError } from '#adapters/x509/der-reader.ts';
 import { parseRevocationLists, serialKey } from '#adapters/platform/tls/revocation-list.ts';
 import { type Authority, CertificateFolder } from '../../../../support/certificates.ts';
 import { cpuMs } from '../../../../support/cpu-time.ts';

@@ -402,6 +402,7 @@ describe('dialing', () => {
     const { port } = await listen({ requiresCertificate: false }, {}, presented);
     const { endpoint } = await listen(changes, {}, client);
     const socket = tls.connect({ port, host, ...endpoint.dialOptions() });
+    endpoint.verifyServer(socket);
     const outcome = new Promise<string | undefined>((resolve) => {
       socket.on('error', (error) => resolve(error.message));
       socket.on('secureConnect', () => resolve(undefined));
@@ -411,33 +412,19 @@ describe('dialing', () => {
     return result;
   }
 
-  test('accepts a certificate with the same subject as its CA after a failed first dial, and still checks its host', async () => {
-    const { endpoint } = await listen();
-    /** Members dial repeatedly. */
-    const dialOnce = async (port: number): Promise<string | undefined> => {
-      const socket = tls.connect({ port, host: '127.0.0.1', ...endpoint.dialOptions() });
-      const error = await new Promise<Error | undefined>((resolve) => {
-        socket.on('error', resolve).on('secureConnect', () => resolve(undefined));
-      });
-      socket.destroy();
-      if (error !== undefined) endpoint.dialFailed(error, { host: '127.0.0.1', port });
-      return error?.message;
-    };
-    const alike = await listen({}, {}, await ca.issue('alike', { isSelfIssued: true }));
-    expect(await dialOnce(alike.port)).toMatch(/self-signed/);
-    await expect.poll(() => dialOnce(alike.port)).toBeUndefined();
-    // The usual checks apply to it too.
-    const far = await listen({}, {}, await ca.issue('far', { isSelfIssued: true, hosts: ['10.0.0.1'] }));
-    await expect.poll(() => dialOnce(far.port)).toBe('x509: certificate is valid for 10.0.0.1, not 127.0.0.1');
+  test('accepts a certificate with the same subject as its CA, and still checks its host', async () => {
+    expect(await dial(await ca.issue('alike', { isSelfIssued: true }))).toBeUndefined();
+    const far = await ca.issue('far', { isSelfIssued: true, hosts: ['10.0.0.1'] });
+    expect(await dial(far)).toBe('x509: certificate is valid for 10.0.0.1, not 127.0.0.1');
   });
 
   test('requires a certificate for the dialed host from a trusted CA', async () => {
     expect(await dial(server)).toBeUndefined();
-    expect(await dial(await otherCa.issue('stranger'))).toMatch(/unable to verify|issuer/);
+    expect(await dial(await otherCa.issue('stranger'))).toMatch(/unknown authority/);
     const elsewhere = await ca.issue('elsewhere', { hosts: ['10.0.0.1'] });
     expect(await dial(elsewhere)).toBe('x509: certificate is valid for 10.0.0.1, not 127.0.0.1');
     expect(await dial(await ca.issue('127.0.0.1', { hosts: [] }))).toMatch(/doesn't contain any IP SANs/);
-    expect(await dial(await ca.issue('dialed', { usages: ['client'] }))).toMatch(/purpose/);
+    expect(await dial(await ca.issue('dialed', { usages: ['client'] }))).toMatch(/incompatible key usage/);
   });
 
   test('sends a bad certificate alert to a peer whose certificate it rejects', async () => {
@@ -551,7 +538,6 @@ describe('RSA keys of 1,024 bits', () => {
     const short = await ca.issue('short', { rsaBits: 768 });
     await expect(listen({}, {}, short)).rejects.toThrow('key too small');
     const { port } = await listen();
-    // OpenSSL reports only the usage of this one, so the fallback verification decides.
     const shortForAnyUse = await ca.issue('short-any', { rsaBits: 768, usages: ['any'] });
     for (const presented of [short, shortForAnyUse, await ca.issue('sha1', { hash: 'SHA-1' })]) {
       expect((await tryConnect(port, presented, { ciphers, maxVersion: 'TLSv1.2' })).isAccepted).toBe(false);

@@ -49,6 +49,41 @@ export class DerReader {
     return this.#bytes.subarray(start, end);
   }
 
+  /** Returns the content of the next element, which may be empty. */
+  content(tag: number): Buffer {
+    const [start, end] = this.#next(tag);
+    return Buffer.from(this.#bytes.buffer, this.#bytes.byteOffset + start, end - start);
+  }
+
+  /** As `content`, in hex. OIDs and names are compared in this form. */
+  hex(tag: number): string {
+    return this.content(tag).toString('hex');
+  }
+
+  /** Reads an optional non-negative integer. */
+  count(tag: number): number | undefined {
+    if (this.tag !== tag) return undefined;
+    const bytes = this.take(tag);
+    if ((bytes[0] ?? 0) >= 0x80) throw new DerError('a negative number');
+    return bytes.reduce((sum, byte) => sum * 256 + byte, 0);
+  }
+
+  /** Reads a boolean that is false by default. */
+  flag(): boolean {
+    if (this.tag !== Tag.BOOLEAN) return false;
+    const value = this.hex(Tag.BOOLEAN);
+    if (value !== '00' && value !== 'ff') throw new DerError('an invalid boolean');
+    return value === 'ff';
+  }
+
+  /** Reads a list with this tag. `read` must consume one element. */
+  list<T>(tag: number, read: (items: DerReader, itemTag: number) => T): T[] {
+    const items = this.enter(tag);
+    const found: T[] = [];
+    while (items.tag !== undefined) found.push(read(items, items.tag));
+    return found;
+  }
+
   skip(tag: number): void {
     this.#next(tag);
   }

@@ -1,0 +1,146 @@
+/**
+ * Verifies certificate chains by the rules of Go, and so of etcd (ADR 11). OpenSSL only checks the signatures.
+ *
+ * OpenSSL's own verification picks one issuer by its name and key identifier, and fails if that was the wrong one. This
+ * search tries every certificate with the issuer's name, and accepts the leaf if any path to a trust anchor passes all
+ * checks. Whatever it cannot read causes rejection. The reasons use Go's wording.
+ */
+import { X509Certificate } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+import { messageOf } from '#core/base/thrown.ts';
+import { type Certificate, readCertificate } from './certificate.ts';
+import { allowsName } from './name-constraints.ts';
+import { hasValidPolicies } from './policies.ts';
+
+const PEM_CERTIFICATE = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]*-----END (?:TRUSTED )?CERTIFICATE-----/g;
+const USAGES = { server: '2b06010505070301', client: '2b06010505070302' } as const;
+const ANY_USAGE = '551d2500';
+/** Bounds the signature checks that one handshake can cause. */
+const CANDIDATES_MAX = 100;
+const RSA_BITS_MIN = 1024;
+/** Applies to presented certificates, and not to trust anchors. */
+const RSA_BITS_MAX = 8192;
+const RSA_EXPONENT_MAX = 2n ** 31n - 1n;
+const CURVES: ReadonlySet<string> = new Set(['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']);
+
+export type Usage = keyof typeof USAGES;
+/** The leaf, and then each certificate's issuer. */
+type Path = readonly Certificate[];
+
+export function pemCertificates(content: Buffer | undefined): string[] {
+  return content?.toString('latin1').match(PEM_CERTIFICATE) ?? [];
+}
+
+interface Anchor {
+  readonly der: Buffer;
+  /** Set at the first use. A string says why the certificate is malformed. */
+  parsed?: Certificate | string;
+}
+
+export class TrustStore {
+  readonly #anchors: readonly Anchor[];
+
+  /** Each certificate is a trust anchor, even if it is not self-signed. */
+  constructor(pems: readonly string[]) {
+    this.#anchors = pems.map((pem) => ({ der: Buffer.from(pem.replaceAll(/-----[A-Z ]+-----/g, ''), 'base64') }));
+  }
+
+  /** `presented`: the leaf, and then possible intermediate CAs in any order. Returns undefined if the leaf is valid. */
+  whyUntrusted(presented: readonly X509Certificate[], usage: Usage): string | undefined {
+    try {
+      const [leaf, ...intermediates] = presented.map(readCertificate);
+      if (leaf === undefined) return 'no certificate was presented';
+      const isOversized = presented.some(
+        ({ publicKey }) => (publicKey.asymmetricKeyDetails?.modulusLength ?? 0) > RSA_BITS_MAX,
+      );
+      if (isOversized) return `certificate has an RSA key of more than ${RSA_BITS_MAX} bits`;
+      return whyInvalid(leaf) ?? this.#whyNoPath(leaf, intermediates, usage);
+    } catch (error) {
+      return `malformed certificate: ${messageOf(error)}`;
+    }
+  }
+
+  #whyNoPath(leaf: Certificate, intermediates: readonly Certificate[], usage: Usage): string | undefined {
+    const related = this.#anchorsFor([leaf, ...intermediates]);
+    const anchors = related.filter((each) => typeof each !== 'string');
+    if (anchors.some(({ native }) => native.raw.equals(leaf.native.raw))) return whyRestricted([leaf], usage);
+    const candidates = [...anchors, ...intermediates];
+    let candidatesLeft = CANDIDATES_MAX;
+    let reason = related.find((each) => typeof each === 'string') ?? 'certificate signed by unknown authority';
+    const reachesAnchor = (child: Certificate, path: Path): boolean =>
+      candidates.some((issuer, at) => {
+        if (issuer.subject !== child.issuer || --candidatesLeft < 0) return false;
+        if (path.some((each) => isSameEntity(each, issuer)) || !hasSigned(issuer, child)) return false;
+        const isAnchor = at < anchors.length;
+        const longer = [...path, issuer];
+        const problem =
+          whyInvalid(issuer) ??
+          whyNoIssuer(issuer, path, isAnchor) ??
+          (isAnchor ? whyRestricted(longer, usage) : undefined);
+        reason = problem ?? reason;
+        return problem === undefined && (isAnchor || reachesAnchor(issuer, longer));
+      });
+    return reachesAnchor(leaf, [leaf]) ? undefined : reason;
+  }
+
+  /** Parses only the anchors that contain the name of an issuer, because a system has hundreds of CAs. */
+  #anchorsFor(presented: readonly Certificate[]): (Certificate | string)[] {
+    const names = presented.map(({ issuer }) => Buffer.from(issuer, 'hex'));
+    return this.#anchors
+      .filter(({ der }) => names.some((name) => der.includes(name)))
+      .map((anchor) => (anchor.parsed ??= parseAnchor(anchor.der)));
+  }
+}
+
+function parseAnchor(der: Buffer): Certificate | string {
+  try {
+    return readCertificate(new X509Certificate(der));
+  } catch (error) {
+    return `malformed certificate in the CA file: ${messageOf(error)}`;
+  }
+}
+
+/** Detects loops, also through cross-signed copies of one CA. */
+function isSameEntity(a: Certificate, b: Certificate): boolean {
+  return a.subject === b.subject && a.publicKey === b.publicKey && isDeepStrictEqual(a.altNames, b.altNames);
+}
+
+function hasSigned(issuer: Certificate, child: Certificate): boolean {
+  return hasSupportedKey(issuer) && child.native.verify(issuer.native.publicKey);
+}
+
+function hasSupportedKey({ native: { publicKey } }: Certificate): boolean {
+  const { modulusLength = 0, publicExponent = 0n, namedCurve = '' } = publicKey.asymmetricKeyDetails ?? {};
+  if (publicKey.asymmetricKeyType !== 'rsa') return publicKey.asymmetricKeyType === 'ed25519' || CURVES.has(namedCurve);
+  return modulusLength >= RSA_BITS_MIN && publicExponent > 1n && publicExponent <= RSA_EXPONENT_MAX;
+}
+
+/** The checks for every certificate of a path, the trust anchor included. */
+function whyInvalid(certificate: Certificate): string | undefined {
+  if (certificate.hasUnknownCritical) return 'unhandled critical extension';
+  if (!hasSupportedKey(certificate)) return 'certificate has a weak or unsupported key';
+  const { validFromDate, validToDate } = certificate.native;
+  const now = new Date();
+  if (validFromDate <= now && now <= validToDate) return undefined;
+  return now < validFromDate ? 'certificate is not yet valid' : 'certificate has expired';
+}
+
+function whyNoIssuer(issuer: Certificate, below: Path, isAnchor: boolean): string | undefined {
+  // Certificates before version 3 cannot say that they are CAs. Only the CA file can make them one.
+  const isCa = issuer.isCa ?? (isAnchor && issuer.version < 3);
+  if (!isCa || !issuer.maySign) return 'certificate is not authorized to sign other certificates';
+  if (!below.every(({ isSignedSafely }) => isSignedSafely)) return 'cannot verify signature: insecure algorithm';
+  return below.length - 1 > issuer.pathLengthMax ? 'too many intermediates for path length constraint' : undefined;
+}
+
+/** The checks for a complete path. */
+function whyRestricted(path: Path, usage: Usage): string | undefined {
+  const allowsUsage = ({ usages }: Certificate): boolean =>
+    usages.length === 0 || usages.includes(USAGES[usage]) || usages.includes(ANY_USAGE);
+  if (!path.every(allowsUsage)) return 'certificate specifies an incompatible key usage';
+  const allowsNames = ({ nameConstraints }: Certificate, at: number): boolean =>
+    nameConstraints === undefined ||
+    path.slice(0, at).every(({ altNames }) => altNames.every((name) => allowsName(nameConstraints, name)));
+  if (!path.every(allowsNames)) return 'a root or intermediate certificate is not authorized to sign for this name';
+  return hasValidPolicies(path) ? undefined : 'no valid chains built: invalid policies';
+}
