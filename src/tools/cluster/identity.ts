@@ -9,6 +9,7 @@ import { acceptsConnections } from './preflight.ts';
 import { readRecord } from './record.ts';
 import { Refusal, type Context } from './steps.ts';
 import { endpointsOf, labelOf, type ClusterApi, type ClusterView, type ListedMember, type MemberView } from './view.ts';
+import { hasLog } from './wal-directory.ts';
 
 const ON_EVERY_MACHINE = /^(?:|0\.0\.0\.0|::1?|localhost|127\..*)$/;
 
@@ -23,9 +24,13 @@ export async function locateCluster(context: Context, given: readonly string[] =
   const { layout } = context.host;
   const installed = readInstalled(layout);
   const own = installed === undefined ? [] : await memberEndpoints(context.connect(), installed);
+  const record = readRecord(layout);
+  const knownId = installed && knownCluster(installed)?.clusterId.toString(16);
+  // Another cluster may have taken a recorded address. Data may be newer than the record, as after a restore by hand.
+  const recordedId = record !== undefined && 'clusterId' in record ? record.clusterId : undefined;
   return {
-    endpoints: [...new Set([...own, ...given, ...(readRecord(layout)?.endpoints ?? [])])],
-    clusterId: installed && knownCluster(installed)?.clusterId.toString(16),
+    endpoints: [...new Set([...own, ...given, ...(record?.endpoints ?? [])])],
+    clusterId: knownId ?? (installed && hasLog(installed.config) ? undefined : recordedId),
   };
 }
 

@@ -16,6 +16,7 @@ import { backupUrlOf } from './settings.ts';
 import type { Setup } from './setup.ts';
 import { checkStaging } from './staging.ts';
 import { briefly, observeQuorum, retry, runSteps, type Step } from './steps.ts';
+import { hasLog } from './wal-directory.ts';
 
 /** Creates the data directory of a cluster with one member. */
 export type Bootstrap = (dataDir: string, name: string, peerUrl: string, token: string) => Promise<void>;
@@ -80,19 +81,19 @@ async function requireServing({ context, machine }: Setup): Promise<void> {
 }
 
 /** Returns whether the machine has this member already. */
-function checkMachine({ context, machine, installed, dataDir }: Setup): boolean {
+function checkMachine({ context, machine, installed, dataDir, walDir }: Setup): boolean {
   const { layout } = context.host;
   const record = readRecord(layout);
   const hasBegun = record?.operation === 'init';
-  if (hasData(dataDir)) {
+  if (hasLog({ dataDir, walDir })) {
     const isSame = installed?.machine.name === machine.name && installed.peerUrl === peerUrlOf(machine);
     if (isSame && record?.operation !== 'leave') return true;
-  } else if (hasBegun && record.isBootstrapped === true) {
+  } else if (hasBegun ? record.isBootstrapped === true : record !== undefined && 'isDone' in record && record.isDone) {
     throw new Error(
-      `the cluster that was created here has lost ${dataDir}: ` +
-        'use `quorate join --replace` if it still serves, and otherwise `quorate recover`',
+      `this machine's member has lost ${dataDir}: ` +
+        'use `quorate join --replace` if its cluster still serves, and otherwise `quorate recover`',
     );
-  } else if (hasBegun || installed === undefined) return false;
+  } else if (!hasData(dataDir) && (hasBegun || installed === undefined)) return false;
   throw new Error(
     `this machine already has another member: to begin a new cluster, stop it and move ${layout.configDir} and ${dataDir} away`,
   );

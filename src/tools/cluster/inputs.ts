@@ -63,6 +63,12 @@ export function warnOfOwnKeys({ context, planned }: Setup, given: Given): void {
   if (keys.includes('wal-dir')) context.report.warn('for a separate WAL directory, give --wal-dir');
 }
 
+/** For a command that begins a cluster. The settings of `recover` may be older than the lost cluster's backup. */
+export function warnOfNoBackup({ context, settings }: Setup): void {
+  if (backupUrlOf(settings) === undefined)
+    context.report.warn('the cluster has no backup: add one with `quorate configure --backup-to`');
+}
+
 /** Call at the end. A command that finds its member set up leaves the files as they are. */
 export function requireApplied({ context, planned, settings }: Setup, given: Given): void {
   const { layout } = context.host;

@@ -29,12 +29,13 @@ export interface JoinPlan {
 export function joinRecordOf(
   view: ClusterView,
   earlier: OperationRecord | undefined,
-  { hasData }: Joiner,
+  { hasData, peerUrl }: Joiner,
   replace: string | undefined,
 ): JoinRecord {
-  // A replacement that has lost its own disk may be replaced in turn.
+  // A finished join binds only its own member: not a clone, and not a machine that was removed or has lost its disk.
+  const isMember = hasData && view.members.some(({ peerUrls }) => peerUrls.includes(peerUrl));
   const continues =
-    earlier?.operation === 'join' && earlier.clusterId === view.clusterId && (hasData || !earlier.isDone);
+    earlier?.operation === 'join' && earlier.clusterId === view.clusterId && (isMember || !earlier.isDone);
   const record: JoinRecord = continues ? earlier : { operation: 'join', clusterId: view.clusterId };
   // Only a run that asks for it removes a member.
   if (replace === undefined && view.members.some(({ id }) => id === record.replaced?.id))

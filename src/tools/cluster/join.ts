@@ -12,7 +12,7 @@ import type { Installed } from './config-file.ts';
 import { listDestination, requireSharedBackup } from './destination.ts';
 import { hasData, treeBytes } from './files.ts';
 import { pairOf } from './host.ts';
-import { isCopied, requireOriginal } from './identity.ts';
+import { isCopied, locateCluster, requireOriginal } from './identity.ts';
 import { joinRecordOf, planJoin, type Joiner, type JoinPlan } from './join-plan.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { requireNoQuorum } from './own-member.ts';
@@ -20,9 +20,10 @@ import { acceptsConnections, checkDiskSpace, checkInbound, checkPorts } from './
 import { readRecord, writeRecord, type JoinRecord } from './record.ts';
 import { backupKeyIdOf } from './settings.ts';
 import type { Setup } from './setup.ts';
-import { briefly, observeQuorum, Refusal, retry, runSteps, type Step } from './steps.ts';
+import { briefly, observeQuorum, Refusal, retry, runSteps, type Context, type Step } from './steps.ts';
 import { endpointsOf, labelOf, leaderOf, servingVoters, votersOf } from './view.ts';
 import type { ClusterApi, ClusterView, MemberView } from './view.ts';
+import { hasLog } from './wal-directory.ts';
 
 export interface JoinTarget {
   readonly endpoints: readonly string[];
@@ -32,18 +33,37 @@ export interface JoinTarget {
 }
 
 /** Resolves to the cluster with the new voter. */
-export async function join(setup: Setup, { endpoints, clusterId, replace }: JoinTarget): Promise<ClusterView> {
+export async function join(setup: Setup, target: JoinTarget): Promise<ClusterView> {
   const { context, installed } = setup;
   const api = context.connect(await setup.temporaryCredentials());
-  const view = await retry(briefly(context), () => observeQuorum(api, endpoints, clusterId));
+  const view = await retry(briefly(context), () => findCluster(context, api, target));
   const former = installed && (await isCopied(context.host, installed)) ? undefined : installed;
-  const record = joinRecordOf(view, readRecord(context.host.layout), joinerOf(setup, former), replace);
+  const record = joinRecordOf(view, readRecord(context.host.layout), joinerOf(setup, former), target.replace);
   return new Join(setup, api, view, record, former).run();
 }
 
-function joinerOf({ machine, dataDir }: Setup, former: Installed | undefined): Joiner {
+/** The members that an invitation lists may all have left, while this machine knows later ones. */
+async function findCluster(
+  context: Context,
+  api: ClusterApi,
+  { endpoints, clusterId }: JoinTarget,
+): Promise<ClusterView> {
+  try {
+    return await observeQuorum(api, endpoints, clusterId);
+  } catch (error) {
+    if (clusterId === undefined) throw error;
+    const known = (await locateCluster(context)).endpoints.filter((url) => !endpoints.includes(url));
+    return observeQuorum(api, known, clusterId).catch(() => {
+      const advice =
+        'If the cluster has been recovered, or has other members or another CA by now, run `quorate invite` again';
+      throw new Error(`${messageOf(error)}. ${advice}`, { cause: error });
+    });
+  }
+}
+
+function joinerOf({ machine, dataDir, walDir }: Setup, former: Installed | undefined): Joiner {
   const formerPeerUrl = former?.peerUrl;
-  return { name: machine.name, peerUrl: peerUrlOf(machine), formerPeerUrl, hasData: hasData(dataDir) };
+  return { name: machine.name, peerUrl: peerUrlOf(machine), formerPeerUrl, hasData: hasLog({ dataDir, walDir }) };
 }
 
 class Join {

@@ -5,12 +5,15 @@ import { acceptsConnections } from './preflight.ts';
 import { quorumOf } from './quorum.ts';
 import { Refusal, type Context } from './steps.ts';
 import { votersOf } from './view.ts';
+import { hasLog } from './wal-directory.ts';
 
 const METRICS_TIMEOUT_MS = 5000;
 
 /** Resolves to whether the member runs. Refuses with `advice` unless it is down or seen to have no quorum. */
 export async function requireNoQuorum(context: Context, installed: Installed, advice: string): Promise<boolean> {
-  if (!(await acceptsConnections(installed.peerUrl))) return false;
+  // A member on a new disk opens its peer port only once a peer has responded.
+  if (!(await acceptsConnections(installed.peerUrl)))
+    return !hasLog(installed.config) && context.host.isRunning(installed.config.dataDir);
   const mayServe = await mayHaveQuorum(context, installed);
   if (mayServe === false) return true;
   throw new Refusal(

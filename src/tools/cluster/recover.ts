@@ -10,6 +10,7 @@ import { resolve } from 'node:path';
 import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { Growth } from '#adapters/backup/branches.ts';
+import { REVISIONS_AHEAD } from '#member/restore/restore-backup.ts';
 import { asidePath, hasData, treeBytes } from './files.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { requireNoQuorum } from './own-member.ts';
@@ -65,6 +66,8 @@ export interface RecoveryRequest {
   readonly gone: readonly string[];
   /** Of the old cluster. */
   readonly endpoints: readonly string[];
+  /** The IDs that the machine and the invitation know it by. */
+  readonly clusterIds?: readonly string[];
   onSurvey(survey: Survey): void;
 }
 
@@ -349,9 +352,24 @@ async function whileStopped<T>(
 }
 
 /** One view for each endpoint that responds, because they may belong to different clusters. */
-async function observeAll(setup: Setup, { endpoints }: Pick<RecoveryRequest, 'endpoints'>): Promise<ClusterView[]> {
+async function observeAll(
+  setup: Setup,
+  { endpoints, clusterIds = [] }: Pick<RecoveryRequest, 'endpoints' | 'clusterIds'>,
+): Promise<ClusterView[]> {
   const api = setup.context.connect(await setup.temporaryCredentials());
-  return (await Promise.all(endpoints.map((url) => api.observe([url]).catch(() => [])))).flat();
+  const views = (await Promise.all(endpoints.map((url) => api.observe([url]).catch(() => [])))).flat();
+  const unrelated = views.filter((view) => isUnrelated(view, clusterIds));
+  for (const id of new Set(unrelated.map(({ clusterId }) => clusterId)))
+    setup.context.report.warn(`another cluster, ${id}, responds at an address that this one has had`);
+  return views.filter((view) => !unrelated.includes(view));
+}
+
+/** A former member's machine may serve another cluster by now. One that has replaced this cluster has a raised revision. */
+function isUnrelated({ clusterId, members }: ClusterView, ownIds: readonly string[]): boolean {
+  const revisions = members.flatMap(({ state }) => state?.revision ?? []);
+  return (
+    ownIds.length > 0 && !ownIds.includes(clusterId) && revisions.length > 0 && Math.max(...revisions) < REVISIONS_AHEAD
+  );
 }
 
 function refuseQuorum(views: readonly ClusterView[]): void {
@@ -384,13 +402,23 @@ async function obstaclesOf(setup: Setup, voters: readonly ListedMember[], gone: 
   const others = await Promise.all(
     [...othersOf(setup, voters), ...former].map(async (voter) => {
       const open = await Promise.all([...voter.peerUrls, ...voter.clientUrls].map(acceptsConnections));
-      return { ...voter, responds: open.includes(true) };
+      const responds = open.includes(true);
+      return { ...voter, responds, problem: responds ? await whyNotAsked(setup, voter) : undefined };
     }),
   );
   // A state may list voters that the machine did not know of. The advice to stop them must not cost a quorum.
   const endpoints = endpointsOf(others.filter(({ responds }) => responds));
   if (endpoints.length > 0) refuseQuorum(await observeAll(setup, { endpoints }));
   return recoveryObstacles(others, [...gone, ...former.map(({ id }) => id)]);
+}
+
+/** A voter that rejects this machine's certificate shows no quorum either. Its peer port responds without one. */
+async function whyNotAsked(setup: Setup, { peerUrls }: ListedMember): Promise<string | undefined> {
+  const api = setup.context.connect(await setup.temporaryCredentials());
+  return Promise.any(peerUrls.map((url) => api.reachPeer(url))).then(
+    () => undefined,
+    (error: AggregateError) => error.errors.map(messageOf).join('; '),
+  );
 }
 
 async function requireGone(setup: Setup, voters: readonly ListedMember[], gone: readonly string[]): Promise<void> {

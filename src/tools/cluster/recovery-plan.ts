@@ -56,6 +56,8 @@ export function lossOf({ revision }: Candidate, { candidates, newest }: Survey):
 export interface OldVoter extends ListedMember {
   /** One of its ports accepts connections. */
   readonly responds: boolean;
+  /** Why it cannot be asked, although it responds. */
+  readonly problem?: string | undefined;
 }
 
 /**
@@ -64,11 +66,13 @@ export interface OldVoter extends ListedMember {
  */
 export function recoveryObstacles(others: readonly OldVoter[], gone: readonly string[]): string[] {
   const unnamed = others.filter(({ id, name, responds }) => !responds && !gone.includes(name) && !gone.includes(id));
-  const responding = [...new Set(others.filter(({ responds }) => responds).map(labelOf))];
+  const responding = new Map(others.filter(({ responds }) => responds).map((voter) => [labelOf(voter), voter.problem]));
   return [
-    ...responding.map(
-      (label) =>
-        `${label} still responds, and may hold a newer state: stop it, and compare its directory with \`quorate recover\``,
+    ...Array.from(responding, ([label, problem]) =>
+      problem !== undefined
+        ? `${label} still responds, but cannot be asked whether it has a quorum (${problem}): if the CA has changed, ` +
+          'give a new invitation. Stop it only if `quorate members` there shows no quorum'
+        : `${label} still responds, and may hold a newer state: stop it, and compare its directory with \`quorate recover\``,
     ),
     ...(unnamed.length === 0
       ? []

@@ -19,6 +19,7 @@ export interface MemberStatus {
   readonly isLeader: boolean;
   readonly commitIndex: number;
   readonly appliedIndex: number;
+  readonly revision?: number | undefined;
   readonly databaseBytes: number;
   readonly etcdVersion: string;
 }

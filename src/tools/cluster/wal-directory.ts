@@ -35,6 +35,11 @@ export function chooseWalDir(dataDir: string, installed: Installed | undefined, 
   return resolve(given) === defaultWalDir(dataDir) ? '' : walDir;
 }
 
+/** A member that boots on a new disk creates its directory and an empty database, so only a WAL shows that it has its data. */
+export function hasLog({ dataDir, walDir }: DirectoryPaths): boolean {
+  return hasData(dataDir) && segmentsIn(walDir || defaultWalDir(dataDir)).length > 0;
+}
+
 export function isWalOutside({ dataDir, walDir }: DirectoryPaths): boolean {
   return walDir !== '' && relative(dataDir, walDir).split(sep)[0] === '..';
 }

@@ -174,7 +174,9 @@ export class ClusterClient implements ClusterApi {
     try {
       return await channel.send(`/etcdserverpb.${method}`, request, metadata);
     } catch (error) {
-      const text = safeText(`${url}: ${failureCause(messageOf(error), route, this.#settings.cert !== '')}`);
+      const cause = failureCause(messageOf(error), route, this.#settings.cert !== '');
+      // Here, one timeout covers the connection and the request.
+      const text = safeText(`${url}: ${cause.replace('--dial-timeout', '--command-timeout')}`);
       const isDenied = error instanceof EtcdError && DENIED.includes(error.code);
       throw new (isDenied ? Refusal : Error)(text, { cause: error });
     } finally {
@@ -201,6 +203,7 @@ function statusOf(url: string, status: rpc.StatusResponse): MemberStatus {
     isLeader: status.leader === status.header?.memberId,
     commitIndex: status.raftIndex,
     appliedIndex: status.raftAppliedIndex,
+    revision: status.header?.revision,
     databaseBytes: status.dbSizeInUse,
     etcdVersion: status.version,
   };

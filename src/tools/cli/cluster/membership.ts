@@ -7,7 +7,7 @@ import { DEFAULT_OPTIONS, readInstalled, requireInstalled } from '../../cluster/
 import { SECRET } from '../../cluster/files.ts';
 import { locateCluster, type ClusterAddress } from '../../cluster/identity.ts';
 import { init } from '../../cluster/init.ts';
-import { chooseSettings, requireApplied, warnOfOwnKeys } from '../../cluster/inputs.ts';
+import { chooseSettings, requireApplied, warnOfNoBackup, warnOfOwnKeys } from '../../cluster/inputs.ts';
 import { invite, saveInvitation } from '../../cluster/invitation.ts';
 import { join } from '../../cluster/join.ts';
 import { findMember, leave, type Leaver, type Left } from '../../cluster/leave.ts';
@@ -51,8 +51,7 @@ export function runInit(context: Context, args: Args): Promise<Outcome> {
     const { name } = setup.machine;
     const endpoint = clientUrlOf(setup.machine);
     const keys = [layout.caKey, layout.backupKey].filter((path) => existsSync(path));
-    if (choice.options?.['backup-to'] === undefined)
-      context.report.warn('the cluster has no backup: add one with `quorate configure --backup-to`');
+    warnOfNoBackup(setup);
     return {
       lines: [
         `${name} ${isManaged ? 'serves' : 'will serve'} at ${endpoint}.`,

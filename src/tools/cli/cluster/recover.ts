@@ -3,7 +3,7 @@ import { resolve, sep } from 'node:path';
 import type { Target } from '#adapters/backup/target.ts';
 import { readInstalled } from '../../cluster/config-file.ts';
 import { locateCluster } from '../../cluster/identity.ts';
-import { chooseSettings, requireApplied, warnOfOwnKeys } from '../../cluster/inputs.ts';
+import { chooseSettings, requireApplied, warnOfNoBackup, warnOfOwnKeys } from '../../cluster/inputs.ts';
 import { clientUrlOf } from '../../cluster/machine.ts';
 import { realPathOf } from '../../cluster/program.ts';
 import { ownDirectories, planRecovery, recover, type RecoveryRequest } from '../../cluster/recover.ts';
@@ -37,7 +37,10 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     adoptEnvironment(setup.settings.environment);
     const { dirs, from, target, choice } = sourcesOf(setup, args);
     warnOfFuture(target, (line) => report.warn(line));
-    const { endpoints } = await locateCluster(context, [...givenEndpoints(args), ...(invitation?.endpoints ?? [])]);
+    const { endpoints, clusterId } = await locateCluster(context, [
+      ...givenEndpoints(args),
+      ...(invitation?.endpoints ?? []),
+    ]);
     let states: object[] = [];
     const request: RecoveryRequest = {
       survivors: new StoredSurvivors(dirs, setup.settings, target, report, setup),
@@ -45,6 +48,8 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
       choice,
       gone: listOf(args, 'gone'),
       endpoints,
+      // The operator's own endpoints name the old cluster, whatever its ID.
+      clusterIds: 'endpoints' in args ? [] : [clusterId ?? [], invitation?.clusterId ?? []].flat(),
       onSurvey: (survey) => {
         states = survey.candidates.map((each) => ({ ...each, loses: lossOf(each, survey) }));
         for (const line of surveyLines(survey)) report.say(line);
@@ -52,6 +57,7 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     };
     const outcome = await (args['apply'] === true ? applied : planned)(setup, request);
     if (args['apply'] === true) requireApplied(setup, given);
+    warnOfNoBackup(setup);
     return { ...outcome, json: { ...outcome.json, states } };
   });
 }

@@ -158,6 +158,10 @@ export class StoredSurvivors implements Survivors {
       this.#report.warn(
         'the backup cannot be read, and may hold later writes, or show that a cluster still runs: make it reachable first if you can',
       );
+      if (url?.startsWith('file:') === true)
+        this.#report.warn(
+          "unless the backup's volume is mounted, the new cluster writes its backup to this machine's disk",
+        );
       return { candidates: [...candidates, { source: BACKUP, revision: undefined, detail: backup }], newest };
     }
     const branches = openBranches(backup.generations);

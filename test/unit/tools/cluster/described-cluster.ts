@@ -76,7 +76,8 @@ export class DescribedCluster {
   /** Gives the machine the configuration and the data of q2. */
   install(): this {
     this.setup('q2').writeConfiguration([]);
-    mkdirSync(join(this.folder.dir, 'data/member'), { recursive: true });
+    mkdirSync(join(this.folder.dir, 'data/member/wal'), { recursive: true });
+    this.folder.write('data/member/wal/0.wal', '');
     const members = this.view.members.map(({ id, name, peerUrls }) => ({
       id: BigInt(id),
       name,

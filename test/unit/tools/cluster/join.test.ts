@@ -1,5 +1,5 @@
 /** Second runs of `join`, against a cluster that the test describes. No member runs. */
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join as joinPath } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -46,6 +46,13 @@ test('a replacement that loses its data before the join ends can be replaced as 
   expect(plan('9')).toMatchObject({ lost: { id: '9' } });
 });
 
+test('the finished record on a clone, or on a removed machine, does not swallow --replace', () => {
+  const view = clusterWith(member('q3', '9'));
+  const replacedBy = (name: string): string | undefined =>
+    joinRecordOf(view, { ...REPLACING, isDone: true }, joiner(name, true), 'q3').replaced?.id;
+  expect([replacedBy('q3'), replacedBy('q4')]).toEqual(['3', '9']);
+});
+
 test('an adopted learner keeps its data once it has been started', () => {
   const view = clusterWith({ ...member('q3', '3'), name: '', isLearner: true });
   const ownsData = (more: Partial<JoinRecord>): boolean =>
@@ -57,7 +64,8 @@ test('an adopted learner keeps its data once it has been started', () => {
 test('join succeeds only if this member serves in the invited cluster', async () => {
   const dir = mkdtempSync(joinPath(tmpdir(), 'quorate-join-'));
   onTestFinished(() => rmSync(dir, { recursive: true }));
-  mkdirSync(joinPath(dir, 'data/member'), { recursive: true });
+  mkdirSync(joinPath(dir, 'data/member/wal'), { recursive: true });
+  writeFileSync(joinPath(dir, 'data/member/wal/0.wal'), '');
   const settings = { ...(await newCa()), options: {}, environment: {} };
   const run = (view: ClusterView): Promise<ClusterView> => {
     const api = { observe: () => Promise.resolve(view) } as unknown as ClusterApi;

@@ -137,6 +137,14 @@ describe('the surviving states', () => {
     expect(readFileSync(join(dir, 'data/member/origin'), 'utf8')).toBe('origin-1111-25-25\n');
   });
 
+  test.for([
+    ['', /Warning: the cluster has no backup/],
+    [`file://${newPath()}`, /Warning: unless the backup's volume is mounted/],
+  ] as const)('a recovery warns if the new cluster will not continue the backup (%#)', async ([url, warning]) => {
+    const { run } = await machineFor(url);
+    expect(await run('--from', original)).toMatchObject({ exitCode: 0, error: expect.stringMatching(warning) });
+  });
+
   test('a backup that grows meanwhile is not replaced', async () => {
     const url = await backupOf(5);
     const { dir, run } = await machineFor(url);

@@ -1,14 +1,16 @@
 /** The commands take their facts from the running cluster, and identify what they change. */
+import { rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { runLeave, runMembers } from '#tools/cli/cluster/membership.ts';
+import { locateCluster } from '#tools/cluster/identity.ts';
 import { init } from '#tools/cluster/init.ts';
 import { join } from '#tools/cluster/join.ts';
 import * as preflight from '#tools/cluster/preflight.ts';
 import { readRecord, writeRecord } from '#tools/cluster/record.ts';
 import { planRecovery, type Survivors } from '#tools/cluster/recover.ts';
 import type { Setup } from '#tools/cluster/setup.ts';
-import type { MemberState } from '#tools/cluster/view.ts';
+import type { MemberState, MemberView } from '#tools/cluster/view.ts';
 import { freePort } from '../../../support/free-port.ts';
 import { DescribedCluster, voter } from './described-cluster.ts';
 
@@ -106,22 +108,76 @@ describe('identity', () => {
     expect(observe).toHaveBeenCalledWith(['https://q2:2379', 'https://q1:2379'], 'abcd');
   });
 
-  test('recover does not advise stopping a quorum that only the backup lists', async () => {
+  test('what a start leaves on a new disk does not pass for the data', async () => {
+    const cluster = new DescribedCluster([voter(1), voter(2, 'down'), voter(3)]).install();
+    rmSync(`${cluster.folder.dir}/data/member/wal`, { recursive: true });
+    await expect(joining(cluster.setup('q2'))).rejects.toThrow('add --replace q2');
+    for (const record of [
+      { operation: 'init', isBootstrapped: true },
+      { operation: 'join', clusterId: 'abcd', isDone: true },
+    ] as const) {
+      writeRecord(cluster.host.layout, record);
+      await expect(init(cluster.setup('q2'), () => expect.unreachable())).rejects.toThrow('`quorate join --replace`');
+    }
+    expect(cluster.calls).toEqual([]);
+  });
+
+  test('a machine without data still knows the ID of its cluster', async () => {
     const cluster = new DescribedCluster();
+    cluster.setup('q2').writeConfiguration([]);
+    writeRecord(cluster.host.layout, { operation: 'join', clusterId: 'abcd', endpoints: ['https://q1:2379'] });
+    expect((await locateCluster(cluster.context)).clusterId).toBe('abcd');
+  });
+
+  test("join looks beyond an invitation's endpoints, and otherwise asks for a new one", async () => {
+    const cluster = new DescribedCluster();
+    cluster.api.observe = (urls) =>
+      urls.includes('https://q1:2379') ? Promise.resolve(cluster.view) : Promise.reject(new Error('no voter responds'));
+    await expect(joining(cluster.setup('q2'))).rejects.toThrow(/no voter responds.*`quorate invite` again/);
+    await expect(joining(cluster.install().setup('q2'))).resolves.toBe(cluster.view);
+  });
+
+  /** From a backup that lists `voters`. */
+  function planning(cluster: DescribedCluster, voters: MemberView[], endpoints: string[] = []) {
     const survivors: Partial<Survivors> = {
       survey: () => Promise.resolve({ candidates: [{ source: 'backup', revision: 1, detail: '' }], newest: 'backup' }),
-      rehearse: () => Promise.resolve({ revision: 1, voters: cluster.view.members }),
+      rehearse: () => Promise.resolve({ revision: 1, voters }),
       growth: () => Promise.resolve([]),
     };
-    const request = {
-      survivors: survivors as Survivors,
-      from: undefined,
-      choice: '',
-      gone: [],
-      endpoints: [],
-      onSurvey() {},
+    const request = { from: undefined, choice: '', gone: [], endpoints, clusterIds: ['abcd'], onSurvey() {} };
+    return planRecovery(cluster.setup('q1'), { ...request, survivors: survivors as Survivors });
+  }
+
+  test('recover stops a member that waits for its peers on a new disk', async () => {
+    const cluster = new DescribedCluster().install();
+    rmSync(`${cluster.folder.dir}/data/member/wal`, { recursive: true });
+    cluster.host.isRunning = () => true;
+    vi.mocked(preflight.acceptsConnections).mockResolvedValue(false);
+    await planning(cluster, []);
+    expect(cluster.calls).toEqual(['pause', 'resume']);
+  });
+
+  test('recover does not advise stopping a quorum that only the backup lists', async () => {
+    const cluster = new DescribedCluster();
+    await expect(planning(cluster, cluster.view.members)).rejects.toThrow('serves with a quorum');
+  });
+
+  test('recover does not advise stopping a voter that it could not ask', async () => {
+    const cluster = new DescribedCluster();
+    cluster.api.observe = cluster.api.reachPeer = (): Promise<never> => Promise.reject(new Error('unknown CA'));
+    expect((await planning(cluster, [voter(2)])).obstacles.join()).toMatch(/^q2 .*\(unknown CA\).*Stop it only if/);
+  });
+
+  test("at a former member's address, a successor blocks a recovery, and an unrelated cluster does not", async () => {
+    const beside = (clusterId: string, revision: number, voters: MemberView[] = []) => {
+      const cluster = new DescribedCluster([voter(2, { revision })]);
+      cluster.view.clusterId = clusterId;
+      return planning(cluster, voters, ['https://q2:2379']);
     };
-    await expect(planRecovery(cluster.setup('q1'), request)).rejects.toThrow('serves with a quorum');
+    expect((await beside('ffff', 7)).obstacles).toEqual([]);
+    await expect(beside('abcd', 7)).rejects.toThrow('serves with a quorum');
+    await expect(beside('ffff', 1_000_000_007)).rejects.toThrow('serves with a quorum');
+    await expect(beside('ffff', 7, [voter(2)])).rejects.toThrow('serves with a quorum');
   });
 
   test('init accepts a member of another command while it serves, and never starts it', async () => {
