@@ -1,6 +1,7 @@
 /** The parts of the release check: what CI omits because it takes too long or needs programs that CI lacks. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { NAMESPACES } from '../../test/operator/campaign.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -63,6 +64,13 @@ export const PARTS: readonly Part[] = [
     script: ['test', 'test/integration/etcd/migration.long.test.ts'],
     env: { MIGRATION: 'long' },
     missing: etcd,
+  },
+  {
+    name: 'operator',
+    summary: '60 lives of the operator campaign on new seeds, and its planted bugs',
+    script: ['test', 'test/operator'],
+    env: { OPERATOR_LIVES: '60' },
+    missing: NAMESPACES,
   },
   {
     name: 's3',

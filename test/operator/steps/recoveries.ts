@@ -1,0 +1,105 @@
+/** Steps that run `recover`, with and without need. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { achieve, pursue, withFlags } from '../advice.ts';
+import { checkBackup } from '../backup.ts';
+import { execute, invite, succeed } from '../command.ts';
+import { BACKUP_INTERVAL_MS } from '../effects.ts';
+import { partition, powerOff, reinstall } from '../events.ts';
+import type { Machine } from '../machine.ts';
+import { requireWrite } from '../observe.ts';
+import { ensure, type Command, type World } from '../world.ts';
+import { anySpare } from './membership.ts';
+import type { Steps } from './step.ts';
+
+function recoveryOn(world: World, machine: Machine): Command {
+  const invitation = machine.isInstalled ? undefined : world.pick(world.invitations);
+  return { machine, verb: 'recover', invitation, flags: { apply: true, name: machine.name, address: machine.address } };
+}
+
+async function completeRecovery(world: World, command: Command): Promise<string> {
+  // Otherwise the operator learns the names from the command.
+  const gone = world.main.members.filter(({ machine }) => machine.host.run === undefined).map(({ id }) => id);
+  const outcome = await achieve(
+    world,
+    withFlags(command, world.chance(0.5) && gone.length > 0 ? { gone: gone.join() } : {}),
+    true,
+  );
+  partition(world, []);
+  await invite(world);
+  return outcome;
+}
+
+export async function recover(world: World): Promise<string> {
+  const running = world.holders().filter(({ host }) => host.run !== undefined);
+  const survivors = running.length > 0 ? running : world.holders();
+  const isAnew = survivors.length === 0 || (world.main.backedUp !== undefined && world.chance(0.2));
+  const machine = world.pick(isAnew ? [anySpare(world), world.pick(world.main.members).machine] : survivors);
+  if (world.spares.includes(machine)) await reinstall(world, machine);
+  const command = recoveryOn(world, machine);
+  if (world.chance(0.25)) await execute(world, withFlags(command, { apply: undefined }));
+  return `${isAnew ? 'elsewhere' : 'on a survivor'}, ${await completeRecovery(world, command)}`;
+}
+
+async function goBack(world: World): Promise<string> {
+  const machine = world.pick(world.quorum());
+  const hasBackup = world.main.backedUp !== undefined && world.quorum().every(({ isMounted }) => isMounted);
+  const flag = hasBackup ? world.pick(['at-revision', 'at-time', 'from']) : 'from';
+  const earliest = flag === 'from' ? await requireWrite(world, machine) : (world.main.backedUp ?? 0);
+  const value = { 'at-revision': String(earliest), 'at-time': new Date().toISOString(), from: world.file('snapshot') }[
+    flag
+  ];
+  if (flag === 'from')
+    await succeed(world, { machine, verb: 'snapshot save', argument: value, flags: { 'dial-timeout': '20s' } });
+  // A point in time is exact only to one interval.
+  await sleep(BACKUP_INTERVAL_MS);
+  const unwanted = await requireWrite(world, machine);
+  if (flag !== 'from') await checkBackup(world);
+  await powerOff(world, world.holders());
+  await completeRecovery(world, withFlags(recoveryOn(world, machine), { [flag]: value }));
+  const promised = new Set(world.main.owed.values());
+  ensure(
+    promised.has(earliest) && !promised.has(unwanted),
+    'effect',
+    `--${flag} restores no state from revision ${earliest} to before ${unwanted}`,
+  );
+  return `--${flag}`;
+}
+
+export const RECOVERIES: Steps = {
+  recover: {
+    weight: (world) => !world.hasQuorum && 20,
+    leadsTo: ['old-machines-boot', 'join', 'repeat'],
+    run: recover,
+  },
+  'go-back': {
+    weight: (world) => world.isHealthy && 1.5,
+    leadsTo: ['old-machines-boot', 'join', 'repeat'],
+    run: goBack,
+  },
+  'needless-recovery': {
+    weight: (world) => world.hasQuorum && 2,
+    async run(world) {
+      const absent = world.absent.map(({ machine }) => machine);
+      const machine = world.pick(
+        absent.length > 0 ? absent : [anySpare(world), anySpare(world), world.pick(world.quorum())],
+      );
+      return (await pursue(world, recoveryOn(world, machine))).outcome;
+    },
+  },
+  rehearsal: {
+    weight: (world) => world.isHealthy && world.main.backedUp !== undefined && 2,
+    leadsTo: ['lose-quorum', 'lose-all', 'examine'],
+    async run(world) {
+      const machine = anySpare(world);
+      await reinstall(world, machine);
+      partition(world, [machine]);
+      const isIdle = (world.isIdle = world.chance(0.5));
+      if (isIdle) await sleep(2 * BACKUP_INTERVAL_MS);
+      const gone = world.main.members.map(({ name }) => name).join();
+      const { status } = await pursue(world, withFlags(recoveryOn(world, machine), { gone }));
+      world.isIdle = false;
+      partition(world, []);
+      return `${isIdle ? 'idle' : 'under writes'}, ${status === 0 ? 'done' : 'refused'}`;
+    },
+  },
+};
