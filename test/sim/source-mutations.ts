@@ -188,8 +188,8 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     },
     {
       file: 'src/server/peers/data-loss-check.ts',
-      before: "return { kind: 'has-run' };",
-      after: "return { kind: 'new' };",
+      before: "memberId)) return { kind: 'has-run' };",
+      after: "memberId)) return { kind: 'new' };",
     },
   ),
   mutation('a member that lost its log votes at once', {

@@ -169,7 +169,7 @@ export class NodeRig {
         requestMs: REQUEST_MS,
         electionMs: ELECTION_MS,
       }),
-      backend: { sizeBytes: () => 0, sizeInUseBytes: () => 0 },
+      backend: { dataBytes: () => 0 },
       store: { currentRev: 1, keysOf: () => [] },
       lessor: this.lessor,
       alarms: { isActive: () => false, list: () => [] },
