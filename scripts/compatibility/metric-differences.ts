@@ -83,6 +83,11 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: "Only in quorate. Reports its release, its settings and the member's checks of itself.",
   },
   {
+    names: ['quorate_quota_used_bytes'],
+    kind: 'additional',
+    reason: 'Only in quorate, which counts neither its index nor free space against the quota.',
+  },
+  {
     names: ['quorate_prefix_*'],
     kind: 'additional',
     reason: 'Only in quorate. Reports keys, bytes and quotas per key prefix.',
