@@ -251,15 +251,18 @@ export class Lessor {
 
   /**
    * Restarts the leases as promote() does, within the primary's term. Its revocations and checkpoints may still commit,
-   * so it must not forget them.
+   * so it must not forget them. No lease gets shorter: a renewal may not have cleared its checkpoint yet.
    */
   extend(extendMs: number, nowMs: number): void {
     const proposed = [...this.#leases.values()]
-      .filter(({ revoking, checkpointing }) => revoking || checkpointing)
+      .filter(
+        ({ revoking, checkpointing, remainingTtlSeconds }) => revoking || checkpointing || remainingTtlSeconds > 0,
+      )
       .map((lease) => ({ lease, ...lease }));
     this.promote(extendMs, nowMs);
     for (const { lease, revoking, checkpointing, expiryMs } of proposed) {
       lease.checkpointing = checkpointing;
+      if (expiryMs > lease.expiryMs) this.#expireAt(lease, expiryMs, nowMs);
       if (!revoking) continue;
       lease.revoking = true;
       lease.expiryMs = expiryMs;

@@ -350,6 +350,17 @@ describe('extending the leases within a term', () => {
     expect(lessor.expired(5000 + OPTIONS.revokeRetryMs, 10)).toEqual([2n, 1n]);
   });
 
+  it('keeps a renewal whose checkpoint is not cleared yet', () => {
+    const { lessor } = new Fixture();
+    lessor.promote(0, 0);
+    lessor.grant(1n, 60, 0);
+    lessor.checkpoint(1n, 10);
+    expect(lessor.renew(1n, 50_000)).toMatchObject({ status: 'renewed', clearCheckpoint: true });
+    lessor.extend(1000, 51_000);
+    expect(lessor.expired(109_999, 10)).toEqual([]);
+    expect(lessor.expired(110_000, 10)).toEqual([1n]);
+  });
+
   it('lets the next renewal clear a checkpoint that may still commit', () => {
     const { lessor } = new Fixture({ checkpointIntervalMs: 1000 });
     lessor.promote(0, 0);
