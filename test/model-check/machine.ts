@@ -3,7 +3,7 @@ import { must } from '#core/base/assert.ts';
 import { sendHeartbeats } from '#core/raft/replication.ts';
 import { NONE, type ConfChange, type Message } from '#core/raft/types.ts';
 import { DataLossCheck, type DataLossCheckDeps } from '#server/peers/data-loss-check.ts';
-import type { PeerMembers } from '#server/peers/peer-transport.ts';
+import type { PeerCondition, PeerMembers } from '#server/peers/peer-transport.ts';
 import { bootstrapDisk, EMPTY_DISK, logEndOf, withDiscardedLog, withoutWal, type Database, type Disk } from './disk.ts';
 import { Process, type Host } from './process.ts';
 import type { Scope } from './scopes.ts';
@@ -185,7 +185,13 @@ export class Machine implements Host {
       return { id, name: '', peerURLs: [], clientURLs: hasServed ? ['url'] : [], isLearner: learners.includes(id) };
     });
     const { index, term } = logEndOf(this.disk);
-    return { clusterId: 1n, members, progress: { logTerm: term, lastIndex: index, appliedIndex: applied.length } };
+    const raft = this.process?.raft;
+    const conditions: PeerCondition[] = [];
+    if (raft?.isCatchingUp === true) conditions.push('no-log');
+    if (raft?.isShrinkingToTwo === true) conditions.push('shrinking');
+    const leadership = raft && { term: raft.term, leader: raft.leader, appendedIndex: raft.lastIndex };
+    const progress = { logTerm: term, lastIndex: index, appliedIndex: applied.length, conditions, leadership };
+    return { clusterId: 1n, members, progress };
   }
 
   #isInitial(id: bigint): boolean {

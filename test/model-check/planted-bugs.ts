@@ -14,6 +14,10 @@ function core(file: string, before: string, after: string): Edit {
   return { file: `src/core/raft/${file}.ts`, before, after };
 }
 
+function check(before: string, after: string): Edit {
+  return { file: 'src/server/peers/data-loss-check.ts', before, after };
+}
+
 function bug(name: string, violations: PlantedBug['violations'], ...edits: Edit[]): PlantedBug {
   return { name, violations, edits };
 }
@@ -101,19 +105,25 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     { 'retried-write': 'write applied twice' },
     core('proposals', 'forward(state, payloads, state.term)', 'forward(state, payloads, ANY_TERM)'),
   ),
-  bug(
-    'joins-before-the-peers-catch-up',
-    { 'emptied-joiner': 'incomplete leader' },
-    { file: 'src/server/peers/data-loss-check.ts', before: 'return isNew ?', after: 'return true ?' },
-  ),
+  bug('joins-before-the-peers-catch-up', { 'emptied-joiner': 'incomplete leader' }, check('if (isNew)', 'if (true)')),
   bug(
     'joins-beside-an-older-configuration',
     { 'joiner-after-a-removal': 'incomplete leader' },
-    { file: 'src/server/peers/data-loss-check.ts', before: 'hasMissedChange || ', after: '' },
+    check(' && !hasMissedChange', ''),
   ),
   bug(
     'joins-beside-a-silent-voter',
     { 'joiner-and-a-silent-leader': 'incomplete leader' },
-    { file: 'src/server/peers/data-loss-check.ts', before: 'hasSilentVoter || ', after: '' },
+    check('ofVoters.size < others.length', 'false'),
+  ),
+  bug(
+    'trusts-a-deposed-leader',
+    { 'joiner-and-a-deposed-leader': 'incomplete leader' },
+    check('term === latestTerm && ', ''),
+  ),
+  bug(
+    'ignores-the-unsynced-entries-of-the-leader',
+    { 'joiner-and-a-slow-leader': 'incomplete leader' },
+    check('if (progress?.leadership?.leader !== id)', 'if (true)'),
   ),
 ];

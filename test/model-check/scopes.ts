@@ -114,6 +114,30 @@ const LOSSES: readonly Scope[] = [
     budgets: { exchange: ANY, 'query 5 1': 1, conclude: 1, 'timeout 3': 1 },
   },
   {
+    name: 'joiner-and-a-deposed-leader',
+    voters: 4,
+    joiners: 1,
+    // Member 1 still leads term 2. Member 2 leads term 3, and does not respond.
+    prefix: `${FIFTH_JOINED}; timeout 2; cut 2 5; deliver 2 3; deliver 2 4; deliver 3 2; deliver 4 2; exchange 2 5; lose-disk 5 1`,
+    budgets: { exchange: ANY, 'query 5 [134]': 3, conclude: 1, 'timeout 4': 1 },
+  },
+  {
+    name: 'joiner-and-a-slow-leader',
+    voters: 2,
+    joiners: 1,
+    // The leader has sent an entry that is not on its own disk yet.
+    prefix: `${JOINED}; stall 1; propose 1; exchange 1 3; lose-disk 3 1`,
+    budgets: { exchange: ANY, resume: ANY, 'query|conclude': ANY, timeout: 1, 'cut 1': 1 },
+  },
+  {
+    name: 'joiner-and-a-pending-removal',
+    voters: 2,
+    joiners: 1,
+    // Only member 1 can be elected, and it needs member 3. A removal that commits here is a limit in raft.md.
+    prefix: `${JOINED}; remove 2 at 1; cut 1 2; deliver 1 3; step-down 1; lose-disk 3 1`,
+    budgets: { exchange: ANY, 'query|conclude': ANY, timeout: 2 },
+  },
+  {
     name: 'rollback',
     voters: 3,
     prefix: LED,

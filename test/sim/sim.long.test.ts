@@ -85,6 +85,11 @@ describe('simulator', () => {
     [745_761, 'an initial member rejoins if it loses its WAL before its database holds an entry of a leader'],
     [750_676, 'a WAL write that is pending when its process is killed is not reported as a violation'],
     [753_518, 'members that take turns hashing their data each release their resources'],
+    [923_001, 'members that never ran count in the quorum of a cluster that keeps growing'],
+    [924_214, 'a member that never ran counts although a voter has a membership change pending'],
+    [926_427, 'a member that never ran counts after another member loses its disk'],
+    [927_713, 'a member that caught up without a database is not rejoining after a restart'],
+    [927_903, 'the extension of leases after a disk stall keeps a renewal'],
   ])('regression seed %d violates no invariant: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });

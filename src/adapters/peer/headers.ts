@@ -1,6 +1,6 @@
 /** The headers that identify a member, and the version and cluster checks on them (etcd-behaviour §9.1). */
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
-import { PEER_CONDITIONS, type MemberProgress } from '#server/peers/peer-transport.ts';
+import { PEER_CONDITIONS, type Leadership, type MemberProgress } from '#server/peers/peer-transport.ts';
 
 /** The oldest cluster this protocol works in. */
 export const MIN_CLUSTER_VERSION = '3.0.0';
@@ -16,6 +16,8 @@ const PROGRESS_HEADER = 'x-quorate-progress';
 const CONDITIONS_HEADER = 'x-quorate-conditions';
 /** The last log index. It has its own header, because earlier releases accept no further field in PROGRESS_HEADER. */
 const LAST_INDEX_HEADER = 'x-quorate-last-index';
+/** The term, its leader in hexadecimal, and the last index in memory. */
+const LEADERSHIP_HEADER = 'x-quorate-leadership';
 
 /**
  * Whether the sender presented a trusted peer certificate. LMDB does not validate its file, so database images are
@@ -72,11 +74,15 @@ export function progressHeaders({
   appliedIndex,
   lastIndex,
   conditions = [],
+  leadership,
 }: MemberProgress): Record<string, string> {
   return {
     [PROGRESS_HEADER]: `${logTerm}/${appliedIndex}`,
     [LAST_INDEX_HEADER]: `${lastIndex ?? ''}`,
     ...(conditions.length > 0 && { [CONDITIONS_HEADER]: conditions.join() }),
+    ...(leadership && {
+      [LEADERSHIP_HEADER]: `${leadership.term}/${hexId(leadership.leader)}/${leadership.appendedIndex}`,
+    }),
   };
 }
 
@@ -91,7 +97,14 @@ export function parseProgress(headers: IncomingHttpHeaders): MemberProgress | un
     logTerm: Number(logTerm),
     appliedIndex: Number(appliedIndex),
     lastIndex: /^\d{1,15}$/.test(lastIndex) ? Number(lastIndex) : undefined,
+    leadership: parseLeadership(headerText(headers[LEADERSHIP_HEADER]) ?? ''),
   };
+}
+
+function parseLeadership(text: string): Leadership | undefined {
+  const [, term, leader, appendedIndex] = /^(\d{1,15})\/([\da-f]{1,16})\/(\d{1,15})$/.exec(text) ?? [];
+  if (leader === undefined) return undefined;
+  return { term: Number(term), leader: BigInt(`0x${leader}`), appendedIndex: Number(appendedIndex) };
 }
 
 export function headerText(value: string | string[] | undefined): string | undefined {

@@ -31,6 +31,7 @@ import {
   sendHeartbeats,
 } from './replication.ts';
 import { finishDeparture, startTransfer } from './transfer.ts';
+import { requiredVoters } from './two-voters.ts';
 import {
   NONE,
   type DiskHealth,
@@ -96,6 +97,11 @@ export class Raft {
   /** Whether the log holds a membership change that has not been applied. */
   get hasUnappliedChange(): boolean {
     return this.#state.log.unappliedChanges().length > 0;
+  }
+
+  /** Whether an unapplied change leaves two voters. This member then needs the support of both to be elected. */
+  get isShrinkingToTwo(): boolean {
+    return this.configuration.voters.size > 2 && requiredVoters(this.#state).length > 0;
   }
 
   setDiskHealth(health: DiskHealth): void {
@@ -535,7 +541,7 @@ export class Raft {
       case MessageType.MsgHeartbeat:
         this.#follow(message);
         onHeartbeat(state, message);
-        return state.isPassive ? this.#continueRejoining(message) : undefined;
+        return this.#continueRejoining(message);
       case MessageType.MsgSnap:
         this.#follow(message);
         onSnapshot(state, message);

@@ -69,6 +69,7 @@ function integrityFiles({ deps, state, consensus }: EarlierSteps): IntegrityFile
   const wal = { dir: config.walDir, segmentBytes: platform.wal?.segmentBytes };
   return {
     repairs,
+    endRejoining: () => consensus.rejoining.look(),
     beginVerification:
       verifier &&
       ((bytesPerSecond) => verifier.begin(backend, bytesPerSecond === undefined ? {} : { bytesPerSecond, wal })),

@@ -31,12 +31,12 @@ export class RejoiningWatch {
 
   /**
    * Removes the mark once the lost log is recovered and durable. Call after entries were applied or a snapshot was
-   * stored.
+   * stored, and periodically, because a member can catch up without either.
    */
   look(): void {
     const { raft, directory } = this.#deps;
     if (!this.#isMarked || raft.isCatchingUp) return;
-    this.#isMarked = false;
     directory.remove('rejoining');
+    this.#isMarked = false;
   }
 }

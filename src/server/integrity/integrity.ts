@@ -44,6 +44,8 @@ export interface IntegrityFiles {
     completed(source: 'peer'): void;
     caughtUp(): void;
   };
+  /** Removes the marker of a member that has caught up. */
+  readonly endRejoining: () => void;
   /** See ScrubberDeps.begin. undefined: the files are not scrubbed. */
   readonly beginVerification: ((bytesPerSecond: number | undefined) => Verification | undefined) | undefined;
   readonly onVerified: () => void;
@@ -80,7 +82,7 @@ export interface IntegrityDeps {
     Server,
     'alarms' | 'applyLoop' | 'backend' | 'clock' | 'cluster' | 'core' | 'limits' | 'memberId' | 'transport' | 'volumes'
   >;
-  readonly raft: Pick<Raft, 'hasUnappliedChange' | 'neverLead'>;
+  readonly raft: Pick<Raft, 'hasUnappliedChange' | 'isShrinkingToTwo' | 'neverLead'>;
   readonly status: () => MemberStatus;
   readonly digests: ApplyDigests;
   readonly agreement: Agreement;
@@ -186,6 +188,7 @@ export class Integrity {
       'no-log': !may(status, 'offerLog'),
       'no-database': !may(status, 'offerDatabase'),
       reconfiguring: this.#deps.raft.hasUnappliedChange,
+      shrinking: this.#deps.raft.isShrinkingToTwo,
     };
     return PEER_CONDITIONS.filter((condition) => holds[condition]);
   }
@@ -300,6 +303,7 @@ export class Integrity {
     const { isNew, isRejoining, isStalled } = status();
     if (isNew || isRejoining || isStalled) return;
     try {
+      files.endRejoining();
       files.repairs.caughtUp();
     } catch (error) {
       logger.debug('failed to record the end of the repair', { error: messageOf(error) });

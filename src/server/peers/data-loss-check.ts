@@ -7,8 +7,10 @@
  * and no log has an entry of a leader: a new cluster must not wait for initial members that are still to be started.
  *
  * The member may have acknowledged entries before it first served. So the same number of peers must hold the longest log
- * that any of them had when enough first responded. After that, no candidate without those entries can win. A joining member
- * that cannot establish this rejoins instead, which is always safe. docs/internals/raft.md, "Checking", has the limits.
+ * that any of them had when enough first responded. After that, no candidate without those entries can win.
+ *
+ * A joining member waits for stronger evidence while the others are a quorum without it. A wait leaves no state behind, so
+ * the member can still count once the others need it. docs/internals/raft.md, "Checking", has the limits.
  */
 import { messageOf } from '#core/base/thrown.ts';
 import type { Member } from '#core/membership/member.ts';
@@ -22,10 +24,13 @@ import type { StreamQueries } from './stream-queries.ts';
 export type Finding =
   /** Enough peers have confirmed that this member never ran, or the cluster itself is new. */
   | { readonly kind: 'new' }
-  /** A peer lists this member's client URLs, so it has run. A joining member also assumes this when in doubt. */
+  /** A peer lists this member's client URLs, so it has run. A joining member also assumes this if it blocks an election. */
   | { readonly kind: 'has-run' }
   /** Poll again. The `trusted` peers hold all that this member may have acknowledged, so it may follow them meanwhile. */
   | { readonly kind: 'undecided'; readonly trusted: ReadonlySet<bigint> };
+
+type Responses = ReadonlyMap<bigint, KnownMembers>;
+type LogEnd = Pick<MemberProgress, 'logTerm' | 'lastIndex'>;
 
 const TOO_FEW_RESPONSES: Finding = { kind: 'undecided', trusted: new Set() };
 
@@ -46,7 +51,7 @@ const TIMEOUT_MS_MAX = 8000;
 export class DataLossCheck {
   readonly #deps: DataLossCheckDeps;
   /** The most up-to-date log among the voters' responses, fixed when enough peers first responded, for as long as one holds it. */
-  #furthest: MemberProgress | undefined;
+  #furthest: LogEnd | undefined;
   #timeoutMs = TIMEOUT_MS_MIN;
   /** The responses received in the last poll(). */
   responses: readonly KnownMembers[] = [];
@@ -91,7 +96,7 @@ export class DataLossCheck {
   }
 
   /** Decides on the responses of one poll, without any I/O. */
-  conclude(responses: ReadonlyMap<bigint, KnownMembers>): Finding {
+  conclude(responses: Responses): Finding {
     const { memberId, joined } = this.#deps;
     const all = [...responses.values()];
     this.responses = all;
@@ -108,29 +113,41 @@ export class DataLossCheck {
     this.awaited = [...others.values()].filter(({ id }) => !responses.has(id));
     if (!lists.every((voters) => intersectsEveryQuorum(voters, ({ id }) => responses.has(id))))
       return TOO_FEW_RESPONSES;
+    return this.#awaitLogs(responses, lists, [...others.values()]);
+  }
+
+  /** Decides whether enough of the `others` hold all that this member may have acknowledged. */
+  #awaitLogs(responses: Responses, lists: readonly (readonly Member[])[], others: readonly Member[]): Finding {
+    const { memberId, joined } = this.#deps;
     // Only a leader could bring the voters up to a learner's log, and they may need this member to elect one.
-    const ofVoters = [...others.keys()].flatMap((id) => responses.get(id) ?? []);
-    // The holder of that log may have lost it since. Choosing again is safe, because a restart would do the same.
-    if (!ofVoters.some((response) => isUpToDate(response, this.#furthest))) this.#furthest = undefined;
-    this.#furthest ??= furthestOf(ofVoters);
-    const caughtUp = new Set(
-      [...responses].filter(([, response]) => isUpToDate(response, this.#furthest)).map(([id]) => id),
-    );
-    this.awaited = [...others.values()].filter(({ id }) => !caughtUp.has(id));
-    const isNew = lists.every(
-      (voters) => isEven(voters) || intersectsEveryQuorum(voters, ({ id }) => caughtUp.has(id)),
-    );
-    // The others must be able to commit the rejoin entry.
-    const mayRejoin =
+    const ofVoters = new Map([...responses].filter(([peer]) => others.some(({ id }) => id === peer)));
+    const isDispensable =
       joined !== undefined && lists.every((voters) => hasQuorum(voters, ({ id }) => counts(responses.get(id))));
+    const isLed = includesLeader(ofVoters);
     // A silent voter may lead, and count an acknowledgement of entries that no responding peer has yet.
-    const hasSilentVoter = ofVoters.length < others.size && !lists.every(isEven);
+    if (isDispensable && ofVoters.size < others.length && !lists.every(isEven) && !isLed) {
+      this.#furthest = undefined;
+      return TOO_FEW_RESPONSES;
+    }
+    const ends = [...ofVoters].map(([id, response]) => sentEndOf(id, response));
+    // The holder of that log may have lost it since. Choosing again is safe, because a restart would do the same.
+    if (!ends.some((end) => isUpToDate(end, this.#furthest))) this.#furthest = undefined;
+    this.#furthest ??= furthestOf(ends);
+    const caughtUp = new Set(
+      [...responses].filter(([, { progress }]) => isUpToDate(progress, this.#furthest)).map(([id]) => id),
+    );
+    this.awaited = others.filter(({ id }) => !caughtUp.has(id));
     // A voter with an older configuration has other quorums.
-    const hasMissedChange = !listSameVoters(ofVoters, memberId);
+    const hasMissedChange = isDispensable && !listSameVoters([...ofVoters.values()], memberId);
+    const isNew = lists.every(
+      (voters) => (isEven(voters) && !hasMissedChange) || hasQuorum(voters, ({ id }) => caughtUp.has(id)),
+    );
+    if (isNew) return { kind: 'new' };
     // The peers catch up under a leader, whose election may need this member's abstention (two-voters.ts).
-    const mayBlockElection = !isNew && ofVoters.some((response) => reports(response, 'reconfiguring'));
-    if (mayRejoin && (hasSilentVoter || hasMissedChange || mayBlockElection)) return { kind: 'has-run' };
-    return isNew ? { kind: 'new' } : { kind: 'undecided', trusted: caughtUp };
+    const blocksElection =
+      !isLed && [...ofVoters].every(([id, response]) => !caughtUp.has(id) || reports(response, 'shrinking'));
+    if (isDispensable && blocksElection) return { kind: 'has-run' };
+    return { kind: 'undecided', trusted: caughtUp };
   }
 
   /** Only the newest lists count: a voter that was removed would be waited for in vain. */
@@ -175,17 +192,35 @@ function isEven(voters: readonly Member[]): boolean {
   return voters.length % 2 === 0;
 }
 
-/** The most up-to-date log (paper §5.4.1). It holds every committed entry that any of the other logs holds. */
-function furthestOf(responses: readonly KnownMembers[]): MemberProgress | undefined {
-  const reported = responses.map(({ progress }) => progress).filter((progress) => progress?.lastIndex !== undefined);
-  return reported.find((progress) => reported.every((other) => isUpToDate({ progress }, other)));
+/**
+ * Whether the leader of the latest term has responded since its election. It then holds every entry that a forgotten
+ * acknowledgement can commit. Peers that report no term, such as etcd members, are assumed to include the leader.
+ */
+function includesLeader(responses: Responses): boolean {
+  const reported = [...responses.values()].flatMap(({ progress }) => progress?.leadership ?? []);
+  if (reported.length === 0) return true;
+  const latestTerm = Math.max(...reported.map(({ term }) => term));
+  return reported.some(({ term, leader }) => {
+    const response = responses.get(leader);
+    return term === latestTerm && response !== undefined && (sentEndOf(leader, response)?.logTerm ?? term) === term;
+  });
 }
 
-/**
- * Whether the peer's log is at least as up to date as `end`. etcd members do not report their last index; they are
- * assumed to be up to date.
- */
-function isUpToDate({ progress }: Pick<KnownMembers, 'progress'>, end: MemberProgress | undefined): boolean {
-  if (progress?.lastIndex === undefined || end?.lastIndex === undefined) return true;
-  return progress.logTerm > end.logTerm || (progress.logTerm === end.logTerm && progress.lastIndex >= end.lastIndex);
+/** The end of the log that a peer may have sent. A leader's is ahead of its disk. */
+function sentEndOf(id: bigint, { progress }: KnownMembers): LogEnd | undefined {
+  if (progress?.leadership?.leader !== id) return progress;
+  return { logTerm: progress.leadership.term, lastIndex: progress.leadership.appendedIndex };
+}
+
+/** The most up-to-date log (paper §5.4.1). It holds every committed entry that any of the other logs holds. */
+function furthestOf(ends: readonly (LogEnd | undefined)[]): LogEnd | undefined {
+  const reported = ends.filter((end) => end?.lastIndex !== undefined);
+  const furthest = reported.find((end) => reported.every((other) => isUpToDate(end, other)));
+  return furthest && { logTerm: furthest.logTerm, lastIndex: furthest.lastIndex };
+}
+
+/** etcd members do not report their last index; they are assumed to be up to date. */
+function isUpToDate(log: LogEnd | undefined, end: LogEnd | undefined): boolean {
+  if (log?.lastIndex === undefined || end?.lastIndex === undefined) return true;
+  return log.logTerm > end.logTerm || (log.logTerm === end.logTerm && log.lastIndex >= end.lastIndex);
 }

@@ -213,7 +213,8 @@ export class PeerService implements PeerHandler {
 
   progress(): MemberProgress {
     const { node, applyLoop } = this.#deps.server;
-    return { ...node.logEnd, appliedIndex: applyLoop.appliedIndex, conditions: this.#deps.conditions() };
+    const { logEnd, leadership } = node;
+    return { ...logEnd, leadership, appliedIndex: applyLoop.appliedIndex, conditions: this.#deps.conditions() };
   }
 
   versions(): PeerVersions {

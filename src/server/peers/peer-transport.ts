@@ -164,9 +164,9 @@ export interface PeerMembers {
 
 /**
  * Why a member is no source for a repair. `no-log`, `no-database`: it cannot promise that (status.ts).
- * `reconfiguring`: its log holds a membership change that it has not applied.
+ * `reconfiguring`: its log holds a membership change that it has not applied. `shrinking`: that change leaves two voters.
  */
-export const PEER_CONDITIONS = ['no-log', 'no-database', 'reconfiguring'] as const;
+export const PEER_CONDITIONS = ['no-log', 'no-database', 'reconfiguring', 'shrinking'] as const;
 export type PeerCondition = (typeof PEER_CONDITIONS)[number];
 
 export interface MemberProgress {
@@ -178,6 +178,17 @@ export interface MemberProgress {
   readonly lastIndex?: number | undefined;
   /** The index at which the member list is current. */
   readonly appliedIndex: number;
+  /** Releases up to 0.4.0 do not report it. */
+  readonly leadership?: Leadership | undefined;
+}
+
+/** A member's state in memory, which can be ahead of its disk. */
+export interface Leadership {
+  readonly term: number;
+  /** The leader of that term; 0 if the member knows none. */
+  readonly leader: bigint;
+  /** The index of its last entry. A leader sends its entries before they are durable. */
+  readonly appendedIndex: number;
 }
 
 /** No URL gave a valid response. */

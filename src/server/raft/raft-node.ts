@@ -122,6 +122,11 @@ export class RaftNode {
     return { logTerm: raft.termAt(lastIndex) ?? 0, lastIndex };
   }
 
+  get leadership(): { readonly term: number; readonly leader: bigint; readonly appendedIndex: number } {
+    const { term, leader, lastIndex } = this.#deps.raft;
+    return { term, leader, appendedIndex: lastIndex };
+  }
+
   get leader(): bigint {
     return this.#deps.raft.leader;
   }

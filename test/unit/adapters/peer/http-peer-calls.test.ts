@@ -78,7 +78,7 @@ describe('peer calls', () => {
     expect(await calls.members(urls)).toMatchObject({
       clusterId: CLUSTER,
       members: [MEMBER],
-      progress: { logTerm: 5, appliedIndex: 70 },
+      progress: { logTerm: 5, appliedIndex: 70, leadership: { term: 6, leader: 2n ** 64n - 1n, appendedIndex: 72 } },
     });
     expect(await calls.versions(urls)).toEqual({ server: '3.6.12', cluster: '3.6.0', storage: '3.6.0' });
     expect(await calls.hashKv(urls, 8)).toMatchObject({ hash: 77, compactRevision: 3, hashRevision: 8 });

@@ -79,6 +79,13 @@ test.each([
   expect(sent(member).map((each) => ({ reject: each.reject, abstains: isAbstention(each) }))).toEqual([expected]);
 });
 
+test('a member that discarded an intact log, and restarts with its replacement, has caught up at the next heartbeat', () => {
+  const { member } = rolledBack(2, { ...DISCARDED, rollbackTerm: 1 });
+  member.raft.step(message(MsgHeartbeat, { from: 1n, term: 2, commit: 1 }));
+  member.settle();
+  expect(member.raft.isCatchingUp).toBe(false);
+});
+
 test('a member that discarded an intact log loses its vote if a later leader reveals a rollback', () => {
   const { member, recorded } = rolledBack(2, DISCARDED);
   for (const term of [2, 4]) member.raft.step(message(MsgHeartbeat, { from: 1n, term, commit: 9 }));

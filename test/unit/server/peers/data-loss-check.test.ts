@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { DataLossCheck } from '#server/peers/data-loss-check.ts';
 import { NO_PEERS } from '#server/peers/no-peers.ts';
-import type { PeerMembers } from '#server/peers/peer-transport.ts';
+import type { PeerCondition, PeerMembers } from '#server/peers/peer-transport.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 const SELF = 9n;
@@ -22,23 +22,48 @@ function joining(joined: PeerMembers, respond: (id: bigint) => Promise<PeerMembe
 }
 
 test.each([
-  [1, 1, 'new'],
-  [2, 2, 'new'],
-  [3, 2, 'new'],
-  [4, 3, 'has-run'],
-])(
-  'with %i other voters, a joining voter or learner needs %i responses to conclude %s, and is new if all respond',
-  async (voters, needed, kind) => {
-    for (const isLearner of [false, true]) {
-      const list = listOf([1n, 2n, 3n, 4n].slice(0, voters), isLearner);
-      const withUp = (up: number) =>
-        joining(list, (id) => (id <= up ? Promise.resolve(list) : Promise.reject(new Error('down'))));
-      expect(await withUp(needed - 1)()).toEqual(UNDECIDED);
-      expect(await withUp(needed)()).toEqual({ kind });
-      expect(await withUp(voters)()).toEqual({ kind: 'new' });
-    }
-  },
-);
+  [1, 1],
+  [2, 2],
+  [3, 2],
+  [4, 3],
+])('with %i other voters, a joining voter or learner is new once %i have responded', async (voters, needed) => {
+  for (const isLearner of [false, true]) {
+    const list = listOf([1n, 2n, 3n, 4n].slice(0, voters), isLearner);
+    const withUp = (up: number) =>
+      joining(list, (id) => (id <= up ? Promise.resolve(list) : Promise.reject(new Error('down'))));
+    expect(await withUp(needed - 1)()).toEqual(UNDECIDED);
+    expect(await withUp(needed)()).toEqual({ kind: 'new' });
+  }
+});
+
+test.each([
+  ['counts if the leader responds', [3, 1n], [3, 1n], 'new'],
+  ['waits if the silent voter leads', [3, 4n], [3, 4n], 'undecided'],
+  ['waits during an election', [3, 0n], [3, 0n], 'undecided'],
+  ['waits if the responding leader is deposed', [3, 1n], [4, 0n], 'undecided'],
+  ['counts if the others follow a responding leader that reports no term', undefined, [3, 1n], 'new'],
+] as const)('beside a silent voter, a fifth voter %s', async (_, first, others, kind) => {
+  const list = listOf([1n, 2n, 3n, 4n]);
+  const poll = joining(list, (id) => {
+    const view = id === 1n ? first : others;
+    const leadership = view && { term: view[0], leader: view[1], appendedIndex: 40 };
+    const progress = { lastIndex: 40, logTerm: 3, appliedIndex: 40, leadership };
+    return id === 4n ? Promise.reject(new Error('down')) : Promise.resolve({ ...list, progress });
+  });
+  expect(await poll()).toMatchObject({ kind });
+});
+
+test('a joining member waits until the entries that the leader had sent are durable, but not for later ones', async () => {
+  const list = listOf([1n, 2n]);
+  let lastIndex = 40;
+  const poll = joining(list, (id) => {
+    const leadership = { term: 2, leader: 1n, appendedIndex: id === 1n ? lastIndex + 1 : lastIndex };
+    return Promise.resolve({ ...list, progress: { lastIndex, logTerm: 2, appliedIndex: 40, leadership } });
+  });
+  expect(await poll()).toEqual(UNDECIDED);
+  lastIndex++;
+  expect(await poll()).toEqual({ kind: 'new' });
+});
 
 test('a response from another cluster at the same URL leaves the check undecided', async () => {
   const list = listOf([1n]);
@@ -93,15 +118,31 @@ test("a joining member concludes that it is new if the voters' logs are equal, e
   expect(await poll()).toEqual({ kind: 'new' });
 });
 
+function lagging(current: readonly bigint[], removed: readonly bigint[], leader: bigint, conditions = {}) {
+  const responseOf = (id: bigint): PeerMembers => {
+    const lastIndex = id === 1n ? 30 : 40;
+    const leadership = { term: 2, leader, appendedIndex: lastIndex };
+    const reported = (conditions as Record<string, PeerCondition[]>)[`${id}`];
+    const progress = { lastIndex, logTerm: 2, appliedIndex: lastIndex - 10, leadership, conditions: reported };
+    return { ...listOf(id === 1n ? [...current, ...removed] : current), progress };
+  };
+  return joining(listOf(current), (id) => Promise.resolve(responseOf(id)))();
+}
+
 test.each([
-  ['a third voter waits', [2n], [], [], 'undecided'],
-  ['a third voter rejoins if a change is pending', [2n], [], ['reconfiguring'], 'has-run'],
-  ['a fourth voter counts at once', [2n, 3n], [], ['reconfiguring'], 'new'],
-  ['a fourth voter rejoins if that voter has missed a removal', [2n, 3n], [4n], [], 'has-run'],
-  ['a fourth voter counts if the others are no quorum', [2n, 3n], [4n], ['no-log'], 'new'],
-] as const)('beside a lagging voter, %s', async (_, ids, removed, conditions, kind) => {
-  const current = { ...listOf([1n, ...ids]), progress: { lastIndex: 40, logTerm: 2, appliedIndex: 40 } };
-  const progress = { lastIndex: 30, logTerm: 2, appliedIndex: 20, conditions };
-  const lagging = { ...listOf([1n, ...ids, ...removed]), progress };
-  expect(await joining(current, (id) => Promise.resolve(id === 1n ? lagging : current))()).toMatchObject({ kind });
+  ['waits', 0n, {}, 'undecided'],
+  ['waits if a pending change removes no voter', 0n, { 2: ['reconfiguring'] }, 'undecided'],
+  ['waits if only that voter has a removal pending', 0n, { 1: ['shrinking'] }, 'undecided'],
+  ['waits if the leader has a removal pending', 2n, { 2: ['shrinking'] }, 'undecided'],
+  ['rejoins if the only possible leader has a removal pending', 0n, { 2: ['shrinking'] }, 'has-run'],
+])('beside a lagging voter, a third voter %s', async (_, leader, conditions, kind) => {
+  expect(await lagging([1n, 2n], [], leader, conditions)).toMatchObject({ kind });
+});
+
+test.each([
+  ['counts at once', [], {}, 'new'],
+  ['waits if that voter has missed a removal', [4n], {}, 'undecided'],
+  ['counts if the others are no quorum', [4n], { 1: ['no-log'] }, 'new'],
+])('beside a lagging voter, a fourth voter %s', async (_, removed, conditions, kind) => {
+  expect(await lagging([1n, 2n, 3n], removed, 0n, conditions)).toMatchObject({ kind });
 });

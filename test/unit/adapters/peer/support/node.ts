@@ -108,7 +108,7 @@ export class RecordingHandler implements PeerHandler {
   }
 
   progress(): MemberProgress {
-    return { logTerm: 5, appliedIndex: 70 };
+    return { logTerm: 5, appliedIndex: 70, leadership: { term: 6, leader: 2n ** 64n - 1n, appendedIndex: 72 } };
   }
 
   isDowngradeEnabled(): Promise<boolean> {
