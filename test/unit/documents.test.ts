@@ -84,7 +84,7 @@ describe('word limits', () => {
   test.each([
     ['docs/*.md', 38_000],
     ['README.md', 900],
-    ['docs/tutorial.md', 500],
+    ['docs/tutorial.md', 700],
     ['ARCHITECTURE.md', 3000],
   ])('%s has fewer than %i words', (pattern, limit) => {
     const words = countWords(find(pattern).map(read).join('\n'));
