@@ -28,6 +28,8 @@ const FLAG_DIFFERENCES: Readonly<Record<string, string>> = {
     "Counts the stored rows, without the index and free space, so the file may exceed it. The NOSPACE alarm clears itself once space is free, so that the cluster does not wait for an operator; `--auto-disarm=false` keeps etcd's behaviour.",
   'force-new-cluster':
     'Refused while another member responds, because two clusters would have the same IDs. Commits the entire log, whereas etcd drops the uncommitted tail. Has no effect if it is still set at the next start, where it would remove the members that have joined since.',
+  'max-concurrent-streams':
+    'A connection has at most 100,000 open streams, even if the flag is higher. Further calls wait.',
   'log-outputs': '`systemd/journal` writes to stderr, which systemd passes on to the journal without priorities.',
   'cipher-suites': 'RC4 and 3DES suites are accepted with a warning, and stay off.',
   'client-crl-file': UNREADABLE_LIST,

@@ -16,11 +16,13 @@ export const IN_OPERATION = `- **Data**: keys and their index are stored in LMDB
   [still waits](internals/raft.md#applying-before-the-local-sync) in a new term, at a membership change, and when its disk is 32 to 64 MiB behind.
 - **[A stalled disk](operations.md#a-disk-is-stalled)**: the member transfers leadership, responds with Unavailable, ends its watches, and fails \`/readyz\` and \`/health\`. On a sole voter, requests keep waiting.
 - **A full disk**: quorate refuses writes before the volume is full, and reserves space for the WAL and for deletes.
-- **[Overload](operations.md#overload)**: connections share the write capacity, and only one whose own queue is too long gets \`too many requests\`. etcd refuses all clients once 5,000 entries wait
-  to be applied.
+- **[Overload](operations.md#overload)**: connections share the write capacity, so \`too many requests\` goes first to a connection whose own queue is too long. At the memory limit for pending writes, any connection can get it.
+  etcd refuses all clients once 5,000 entries wait to be applied.
 - **[Damaged data](damaged-data.md)**: a request that meets a wrong checksum fails with Unavailable, and the member restarts and repairs itself. Members always compare their results, and may raise CORRUPT without
   etcd's corruption checks being on. SIGUSR2 starts a verification of the member's files.
-- **[Memory limits](limits.md)**: etcd allocates as much memory as its clients' requests need. quorate rejects requests, or closes the connections that hold the most memory.
+- **[Memory limits](limits.md)**: etcd allocates as much memory as its clients' requests need. quorate makes clients wait at its limits. If waiting is not enough, it refuses requests, or closes the stalled connections that hold the most memory.
+- **[Lease renewals](networks.md#lease-renewals)** take one more round trip between the members, because the leader first confirms its quorum.
+- **The first large response** on a new connection of etcd's Go client can take up to 100 ms longer ([ADR 12](internals/adr/0012-watch-catch-up.md#consequences)).
 - **Logs** have etcd's format, and include the messages that etcd's tools wait for. Other messages are worded differently, and \`caller\` names a component, such as \`raft\`, instead of a file.
 
 [raft.md](internals/raft.md) explains the differences in Raft and why they are safe.
