@@ -1,15 +1,22 @@
 /** The README's figures: a table of medians, and a chart of the same rows. */
 import type { ServerKind } from '../servers/server.ts';
-import { medianCell, table } from './markdown.ts';
+import { medianCell, rounded, table } from './markdown.ts';
 import type { Results } from './results.ts';
 import type { Headlines } from './selection.ts';
-import { find, machinesOf, type Measured, versionsOf } from './summary.ts';
-import { failuresOf, verdictOf } from './verdict.ts';
+import { boldIfBetter, find, machinesOf, type Measured, SERVERS, versionsOf, winnerOf } from './summary.ts';
+import { failuresOf } from './verdict.ts';
 
-const SERVERS: readonly ServerKind[] = ['quorate', 'etcd'];
 const COLOUR = { quorate: '#2a9d8f', etcd: '#9aa5b1', text: '#1f2328', note: '#59636e' } as const;
 /** In pixels. */
-const LAYOUT = { width: 720, margin: 16, rowHeight: 52, barsX: 300, barWidth: 270, barHeight: 16 } as const;
+const LAYOUT = {
+  width: 720,
+  margin: 16,
+  rowHeight: 70,
+  labelHeight: 20,
+  barsX: 240,
+  barWidth: 270,
+  barHeight: 16,
+} as const;
 
 export function headlineRows(runs: readonly Results[], { rows, etcdAhead }: Headlines): Measured[] {
   const loss = etcdAhead.map((selection) => find(runs, selection)).find((one) => winnerOf(one) === 'etcd');
@@ -31,7 +38,7 @@ export function headlineTable(shown: readonly Measured[]): string {
 
 /** An SVG document with a pair of bars per row. Each row has its own scale, which starts at 0. */
 export function headlineChart(shown: readonly Measured[]): string {
-  const { width, margin, rowHeight, barsX, barWidth, barHeight } = LAYOUT;
+  const { width, margin, rowHeight, labelHeight, barsX, barWidth, barHeight } = LAYOUT;
   const text = (x: number, y: number, fill: string, content: string): string =>
     `<text x="${x}" y="${y}" fill="${fill}">${content.replaceAll('&', '&amp;').replaceAll('<', '&lt;')}</text>`;
   const shapes = shown.flatMap((measured, i) => {
@@ -40,14 +47,18 @@ export function headlineChart(shown: readonly Measured[]): string {
     const largest = Math.max(...SERVERS.map((server) => row[server]?.median ?? 0));
     const bars = SERVERS.flatMap((server, n) => {
       const length = largest === 0 ? 0 : Math.round((barWidth * (row[server]?.median ?? 0)) / largest);
-      const y = top + n * (barHeight + 2);
+      const y = top + labelHeight + n * (barHeight + 2);
       return [
         `<rect x="${barsX}" y="${y}" width="${length}" height="${barHeight}" fill="${COLOUR[server]}"/>`,
-        text(barsX + length + 6, y + 13, COLOUR.text, `${server} ${medianCell(row[server], row)}`),
+        text(barsX + length + 6, y + 13, COLOUR.text, `${server} ${medianCell(row[server], row, rounded)}`),
       ];
     });
     const note = `${row.better === 'more' ? 'more' : 'less'} is better${winnerOf(measured) === undefined ? '; no clear winner' : ''}`;
-    return [text(margin, top + 13, COLOUR.text, labelOf(measured)), text(margin, top + 31, COLOUR.note, note), ...bars];
+    return [
+      text(margin, top + 13, COLOUR.text, labelOf(measured)),
+      text(margin, top + labelHeight + 13, COLOUR.note, note),
+      ...bars,
+    ];
   });
   const height = margin + shown.length * rowHeight;
   return [
@@ -58,21 +69,13 @@ export function headlineChart(shown: readonly Measured[]): string {
   ].join('\n');
 }
 
-/** A server that failed requests does not win with the time of the others. */
-function winnerOf({ run, row }: Measured): ServerKind | undefined {
-  const verdict = verdictOf(row, [], 'etcd');
-  if (verdict.kind !== 'ratio') return undefined;
-  const ahead = verdict.ratio > 1 ? 'quorate' : 'etcd';
-  return failuresOf(row, run.rows, ahead) === undefined ? ahead : undefined;
-}
-
 function labelOf({ selection, run }: Measured): string {
   return run.rounds === 1 ? `${selection.label} (one round)` : selection.label;
 }
 
 function cell(measured: Measured, server: ServerKind): string {
   const { run, row } = measured;
-  const median = medianCell(row[server], row);
-  if (failuresOf(row, run.rows, server) !== undefined) return `${median}, with failures`;
-  return winnerOf(measured) === server ? `**${median}**` : median;
+  const median = boldIfBetter(medianCell(row[server], row, rounded), measured, server);
+  const failures = failuresOf(row, run.rows, server);
+  return failures === undefined ? median : `${median}; ${failures}`;
 }

@@ -78,18 +78,23 @@ export function withConditions(label: string, { conditions }: Row): string {
 }
 
 /** The median, and the range of the rounds if they differ. */
-export function figureCell(figure: Figure | undefined, row: Row): string {
-  const [min, max] = [figure?.min ?? 0, figure?.max ?? 0].map((value) => numberIn(row.unit, value));
-  return medianCell(figure, row) + (min === max ? '' : ` (${min}–${max})`);
+export function figureCell(figure: Figure | undefined, row: Row, format = amount): string {
+  const [min, max] = [figure?.min ?? 0, figure?.max ?? 0].map((value) => numberIn(row.unit, value, format));
+  return medianCell(figure, row, format) + (min === max ? '' : ` (${min}–${max})`);
 }
 
-export function medianCell(figure: Figure | undefined, { unit }: Row): string {
+export function medianCell(figure: Figure | undefined, { unit }: Row, format = amount): string {
   if (figure === undefined) return '–';
-  return `${numberIn(unit, figure.median)}${unit === '/s' || unit === '%' ? '' : ' '}${unit}`;
+  return `${numberIn(unit, figure.median, format)}${unit === '/s' || unit === '%' ? '' : ' '}${unit}`;
 }
 
-function numberIn(unit: string, value: number): string {
-  return COUNTS.has(unit) ? value.toLocaleString('en') : amount(value);
+/** Two significant digits, for the published pages. Rounds differ by too much to support a third. */
+export function rounded(value: number): string {
+  return value === 0 ? '0' : value.toLocaleString('en', { minimumSignificantDigits: 2, maximumSignificantDigits: 2 });
+}
+
+function numberIn(unit: string, value: number, format = amount): string {
+  return COUNTS.has(unit) ? value.toLocaleString('en') : format(value);
 }
 
 /** Formats a value with at least three significant digits, and no meaningless ones. */

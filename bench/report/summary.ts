@@ -1,8 +1,11 @@
 /** Renders selected results as Markdown, each with the command line that produced it. */
-import { figureCell, table, withConditions } from './markdown.ts';
+import type { ServerKind } from '../servers/server.ts';
+import { figureCell, rounded, table, withConditions } from './markdown.ts';
 import type { Results, Row } from './results.ts';
 import type { Selection } from './selection.ts';
-import { verdictOf, verdictText } from './verdict.ts';
+import { failuresOf, verdictOf } from './verdict.ts';
+
+export const SERVERS: readonly ServerKind[] = ['quorate', 'etcd'];
 
 export interface Measured {
   readonly selection: Selection;
@@ -10,27 +13,40 @@ export interface Measured {
   readonly row: Row;
 }
 
-/** One table per machine, because absolute figures from different machines are not comparable. */
+/** One section per machine, because absolute figures from different machines are not comparable. */
 export function summaryTables(runs: readonly Results[], selections: readonly Selection[]): string {
   const shown = selections.map((selection) => find(runs, selection));
   const byMachine = Map.groupBy(shown, ({ run }) => machinesOf([run]));
   return [...byMachine].flatMap(([machine, rows]) => [`### ${machine}`, ...summaryOf(rows)]).join('\n\n');
 }
 
-/** The environment, the table, and the list of runs that its last column refers to. */
+/** The environment, a table per group, and the list of runs that the tables' last column refers to. */
 function summaryOf(shown: readonly Measured[]): string[] {
   const runs = [...new Set(shown.map(({ run }) => run))];
-  const body = shown.map((measured) => [...cells(measured), String(runs.indexOf(measured.run) + 1)]);
+  const tables = [...Map.groupBy(shown, ({ selection }) => selection.group)].flatMap(([group, rows]) => [
+    ...(group === undefined ? [] : [`#### ${group}`]),
+    groupTable(rows, runs),
+  ]);
   const hasOneVersion = distinct(runs, (run) => versionsOf([run])).length === 1;
   const commands = runs.map((run, i) => {
     const command = run.command === undefined ? 'The command line was not recorded.' : `\`${run.command}\``;
     return `${i + 1}. ${command}${hasOneVersion ? '' : ` (${versionsOf([run])})`}`;
   });
-  return [
-    environment(runs),
-    table(['figure'], ['quorate', 'etcd', 'ratio', 'run'], body).join('\n'),
-    commands.join('\n'),
-  ];
+  return [environment(runs), ...tables, commands.join('\n')];
+}
+
+/** Has a column for failures only if a row has some. */
+function groupTable(shown: readonly Measured[], runs: readonly Results[]): string {
+  const failures = shown.map(({ run, row }) =>
+    SERVERS.flatMap((server) => failuresOf(row, run.rows, server) ?? []).join('; '),
+  );
+  const hasFailures = failures.some((text) => text !== '');
+  const body = shown.map((measured, i) => [
+    ...cells(measured),
+    ...(hasFailures ? [failures[i] ?? ''] : []),
+    String(runs.indexOf(measured.run) + 1),
+  ]);
+  return table(['figure'], [...SERVERS, 'ratio', ...(hasFailures ? ['failures'] : []), 'run'], body).join('\n');
 }
 
 function environment(runs: readonly Results[]): string {
@@ -56,16 +72,28 @@ export function find(runs: readonly Results[], selection: Selection): Measured {
   );
 }
 
-/** The ratio is bold where etcd is ahead. */
-function cells({ selection, run, row }: Measured): string[] {
+/** A server that failed requests does not win with the time of the others. */
+export function winnerOf({ run, row }: Measured): ServerKind | undefined {
+  const verdict = verdictOf(row, [], 'etcd');
+  if (verdict.kind !== 'ratio') return undefined;
+  const ahead = verdict.ratio > 1 ? 'quorate' : 'etcd';
+  return failuresOf(row, run.rows, ahead) === undefined ? ahead : undefined;
+}
+
+/** On every page, bold marks the better figure. */
+export function boldIfBetter(text: string, measured: Measured, server: ServerKind): string {
+  return winnerOf(measured) === server ? `**${text}**` : text;
+}
+
+function cells(measured: Measured): string[] {
+  const { selection, run, row } = measured;
   const verdict = verdictOf(row, run.rows, 'etcd');
-  const text = verdictText(verdict);
+  const hasRatio = verdict.kind === 'ratio' && verdict.ratio > 0 && Number.isFinite(verdict.ratio);
   const label = run.command === undefined ? withConditions(selection.label, row) : selection.label;
   return [
     run.rounds === 1 ? `${label} †` : label,
-    figureCell(row.quorate, row),
-    figureCell(row.etcd, row),
-    verdict.kind === 'ratio' && verdict.ratio < 1 ? `**${text}**` : text,
+    ...SERVERS.map((server) => boldIfBetter(figureCell(row[server], row, rounded), measured, server)),
+    hasRatio ? rounded(verdict.ratio) : '–',
   ];
 }
 

@@ -5,7 +5,7 @@ import { headlineChart, headlineRows, headlineTable } from '../../../bench/repor
 import { readPublished, withRun } from '../../../bench/report/published.ts';
 import { type Results, type Row, rowsOf } from '../../../bench/report/results.ts';
 import { HEADLINES, SUMMARY } from '../../../bench/report/selection.ts';
-import { summaryTables } from '../../../bench/report/summary.ts';
+import { find, summaryTables } from '../../../bench/report/summary.ts';
 
 const PUT = { case: 'put', name: 'rate', label: 'puts' };
 const RANGE = { case: 'range', name: 'rate', label: 'ranges' };
@@ -43,11 +43,22 @@ const RUNS = [
   run('CPU B', 'ccc', false, [row('range', 500, 250)]),
 ];
 
-test('a row refers to the command line of its run, and marks where etcd is ahead', () => {
+test('a row refers to the command line of its run, and marks the better figure', () => {
   const text = summaryTables(RUNS, [PUT, { ...PUT, isTls: true }]);
-  expect(text).toContain('| puts | 3,000/s | 1,000/s | 3.00 | 1 |\n| puts | 100/s | 200/s | **0.50** | 2 |');
+  expect(text).toContain('| puts | **3,000/s** | 1,000/s | 3.0 | 1 |\n| puts | 100/s | **200/s** | 0.50 | 2 |');
   expect(text).toContain('1. `bench aaa`\n2. `bench bbb`');
   expect(text).toContain('quorate 0.2.0 and etcd 3.7.4');
+});
+
+test('each group has its own table, and figures have two significant digits', () => {
+  const runs = [run('CPU A', 'aaa', false, [row('put', 50_713, 22_406), row('range', 2.18, 6.49)])];
+  const [, first, second] = summaryTables(runs, [
+    { ...PUT, group: 'Writes' },
+    { ...RANGE, group: 'Reads' },
+  ]).split('#### ');
+  expect(first).toMatch(/^Writes\n/);
+  expect(first).toContain('| puts | **51,000/s** | 22,000/s | 2.3 | 1 |');
+  expect(second).toContain('| ranges | 2.2/s | **6.5/s** | 0.34 | 1 |');
 });
 
 test('the recorded command line has no local paths', () => {
@@ -57,9 +68,9 @@ test('the recorded command line has no local paths', () => {
 
 test('the summary has a table per machine', () => {
   const [, first, second] = summaryTables(RUNS, [PUT, RANGE]).split('### ');
-  expect(first).toMatch(/^CPU A .*\| puts \| 3,000\/s /s);
+  expect(first).toMatch(/^CPU A .*\| puts \| \*\*3,000\/s/s);
   expect(first).not.toContain('ranges');
-  expect(second).toMatch(/^CPU B .*\| ranges \| 500\/s /s);
+  expect(second).toMatch(/^CPU B .*\| ranges \| \*\*500\/s/s);
 });
 
 test('a missing TLS result is an error, and is not replaced by the plaintext one', () => {
@@ -69,8 +80,8 @@ test('a missing TLS result is an error, and is not replaced by the plaintext one
 test('a single round is marked, and gives no ratio near 1', () => {
   const shown = (etcd: number) =>
     summaryTables([{ ...run('CPU A', 'a', false, [row('put', 100, etcd)]), rounds: 1 }], [PUT]);
-  expect(shown(110)).toContain('| puts † | 100/s | 110/s | unclear |');
-  expect(shown(200)).toContain('| puts † | 100/s | 200/s | **0.50** |');
+  expect(shown(110)).toContain('| puts † | 100/s | 110/s | – |');
+  expect(shown(200)).toContain('| puts † | 100/s | **200/s** | 0.50 |');
 });
 
 test('overlapping rounds are a tie, and failed requests replace the latency ratio of their phase only', () => {
@@ -81,8 +92,10 @@ test('overlapping rounds are a tie, and failed requests replace the latency rati
   const rounds = { quorate: [round(100), round(110), round(200)], etcd: [round(190), round(300, 7), round(400)] };
   const rows = rowsOf({ name: 'put', title: '', rounds, failures: [] });
   const shown = (name: string) => summaryTables([run('CPU A', 'aaa', false, rows)], [{ ...PUT, name }]);
-  expect(shown('p99')).toContain('| 110 ms (100–200) | 300 ms (190–400) | tie |');
-  expect(shown('overload: p99')).toContain('| etcd failed up to 7 of its writes |');
+  expect(shown('p99')).toContain('| 110 ms (100–200) | 300 ms (190–400) | – | 1 |');
+  expect(shown('overload: p99')).toContain('| – | etcd failed up to 7 of its writes | 1 |');
+  const measured = find([run('CPU A', 'aaa', false, rows)], { ...PUT, name: 'overload: p99' });
+  expect(headlineTable([measured])).toContain('| 110 ms | 300 ms; etcd failed up to 7 of its writes |');
 });
 
 test('the headlines end with a row in which etcd is ahead, and their chart has the same figures', () => {
