@@ -6,8 +6,17 @@ import { type Component, nodeComponent, readSbom, writeSbom } from '../build/sbo
 
 export const REPO = join(import.meta.dirname, '../..');
 
-/** What an archive holds beside the program. The systemd unit refers to the README, and the tutorial to deploy/. */
-export const ARCHIVE_DOCUMENTS: readonly string[] = ['LICENSE', 'CHANGELOG.md', 'README.md', 'docs', 'deploy'];
+/** What an archive holds beside the program. The systemd unit refers to the README, and the manual to the others. */
+export const ARCHIVE_DOCUMENTS: readonly string[] = [
+  'LICENSE',
+  'ARCHITECTURE.md',
+  'CHANGELOG.md',
+  'CONTRIBUTING.md',
+  'README.md',
+  'SECURITY.md',
+  'docs',
+  'deploy',
+];
 
 /** The files of a package that are never loaded. */
 const NOT_LOADED = /\.(map|md|ts|cts|mts|gyp|c|h|cpp)$|\/(src|dependencies|bin)$|musl\.node$|abi\d+\.glibc\.node$/;
