@@ -4,7 +4,6 @@ import type { Options } from 'yargs';
 import { parseGoDurationMs } from '#adapters/config/go-values.ts';
 import { parseInitialCluster } from '#adapters/config/initial-cluster.ts';
 import { parseUrlAddress } from '#adapters/config/url-address.ts';
-import { TIMER_MS_MAX } from '#core/ports/clock.ts';
 import type { Output } from '../output.ts';
 import type { RestoreOptions } from '#member/restore/restore.ts';
 
@@ -70,9 +69,10 @@ export function text(args: Args, name: string): string {
   return typeof value === 'string' ? value : '';
 }
 
+/** May exceed TIMER_MS_MAX. */
 export function milliseconds(args: Args, name: string): number {
   const value = parseGoDurationMs(text(args, name));
-  if (value !== undefined && value > 0) return Math.min(value, TIMER_MS_MAX);
+  if (value !== undefined && value > 0) return value;
   throw new BadArguments(`invalid argument ${JSON.stringify(text(args, name))} for --${name}: a time like 2s or 1m30s`);
 }
 

@@ -6,6 +6,7 @@ import { messageOf } from '#core/base/thrown.ts';
 import { COMMANDS } from '#adapters/config/commands.ts';
 import { decodeJsonMessage, encodeJsonMessage, USAGE_REPORT_PATH } from '#adapters/rpc/services/usage-service.ts';
 import { reportOfIdleStore } from '#core/usage/drill-down.ts';
+import { TIMER_MS_MAX } from '#core/ports/clock.ts';
 import {
   DEFAULT_QUERY,
   SORT_ORDERS,
@@ -63,7 +64,7 @@ async function usage(args: Args, output: Output): Promise<string> {
     return format(await readStoredData(args, output, (store) => reportOfIdleStore(store, { ...query, detect: true })));
   }
   warnOfNoEffect(args, output, ['wal-dir'], 'without a data directory');
-  const intervalMs = milliseconds({ interval: INTERVAL, ...args }, 'interval');
+  const intervalMs = Math.min(milliseconds({ interval: INTERVAL, ...args }, 'interval'), TIMER_MS_MAX);
   const { withConnection } = await import('../client/connection.ts');
   return withConnection(args, output, async (connection) => {
     const frame = async (): Promise<string> => {
