@@ -35,7 +35,9 @@ export function createTlsServer(options: TlsServerOptions): net.Server {
   const { credentials, requiresCertificate, handshakeTimeoutMs, chooseProtocol, onRejected } = options;
   // Disable session tickets. A resumed session presents no certificate, so an expired or replaced one would keep
   // granting access.
-  const secureOptions = requiresCertificate ? constants.SSL_OP_NO_TICKET : 0;
+  const noTickets = requiresCertificate ? constants.SSL_OP_NO_TICKET : 0;
+  // Only the first handshake is verified, and a renegotiation may present another certificate. etcd refuses it too.
+  const secureOptions = noTickets | constants.SSL_OP_NO_RENEGOTIATION;
   let inUse = credentials.lastGood;
   const tlsServer = tls.createServer({
     ...inUse,

@@ -381,6 +381,16 @@ describe('protocol', () => {
     expect((await tryConnect(old.port, client)).protocol).toBe('TLSv1.2');
   });
 
+  test('a client cannot renegotiate, which would replace its verified certificate', async () => {
+    const { port } = await listen({}, { onSecure: (socket) => socket.on('error', () => {}).write('welcome') });
+    const { cert, key } = client;
+    const socket = tls.connect({ port, host: '127.0.0.1', ca: ca.cert, cert, key, maxVersion: 'TLSv1.2' });
+    open.add({ close: () => socket.destroy() });
+    await once(socket, 'data');
+    const outcome = await new Promise((resolve) => socket.on('error', resolve).renegotiate({}, resolve));
+    expect(outcome).toMatchObject({ message: expect.stringContaining('no renegotiation') as string });
+  });
+
   test('the listener chooses the ALPN protocol', async () => {
     const { port } = await listen(
       {},
