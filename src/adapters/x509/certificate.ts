@@ -1,5 +1,5 @@
 /** The fields of a certificate that chain verification needs and Node does not expose. OIDs are DER in hex. */
-import type { X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import { DerError, DerReader, Tag } from './der-reader.ts';
 import {
   type GeneralName,
@@ -9,6 +9,7 @@ import {
   readNames,
 } from './name-constraints.ts';
 import { POLICY_EXTENSIONS, type Policies, readPolicies } from './policies.ts';
+import { type KeyFacts, readKey } from './public-key.ts';
 
 const { SEQUENCE, INTEGER, OBJECT_IDENTIFIER } = Tag;
 const VERSION_TAG = 0xa0;
@@ -58,7 +59,7 @@ interface Extensions {
   readonly hasUnknownCritical: boolean;
 }
 
-export interface Certificate extends Extensions {
+export interface Certificate extends Extensions, KeyFacts {
   readonly native: X509Certificate;
   readonly version: number;
   /** These three are DER in hex. */
@@ -66,6 +67,12 @@ export interface Certificate extends Extensions {
   readonly subject: string;
   readonly publicKey: string;
   readonly isSignedSafely: boolean;
+}
+
+/** Never pass DER to X509Certificate. It searches its input for PEM first, and so may return a quoted certificate. */
+export function certificateFromDer(der: Buffer): X509Certificate {
+  const lines = der.toString('base64').replaceAll(/.{1,64}/g, '$&\n');
+  return new X509Certificate(`-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`);
 }
 
 /** Throws DerError. */
@@ -80,12 +87,13 @@ export function readCertificate(native: X509Certificate): Certificate {
   // The validity period, which Node exposes.
   fields.skip(SEQUENCE);
   const subject = fields.hex(SEQUENCE);
-  const publicKey = fields.hex(SEQUENCE);
+  const keyInfo = fields.content(SEQUENCE);
+  const key = { publicKey: keyInfo.toString('hex'), ...readKey(keyInfo) };
   while (fields.tag !== undefined && fields.tag !== Tag.CERTIFICATE_EXTENSIONS) fields.skip(fields.tag);
   const extensions = fields.tag === undefined ? [] : fields.enter(fields.tag).list(SEQUENCE, readExtension);
   // Go ignores such extensions, but the host check would use them.
   if (version < 3 && extensions.length > 0) throw new DerError('extensions before version 3');
-  return { native, version, issuer, subject, publicKey, isSignedSafely, ...interpret(extensions) };
+  return { native, version, issuer, subject, isSignedSafely, ...key, ...interpret(extensions) };
 }
 
 function isSafeAlgorithm(algorithm: DerReader): boolean {

@@ -5,23 +5,23 @@
  * search tries every certificate with the issuer's name, and accepts the leaf if any path to a trust anchor passes all
  * checks. Whatever it cannot read causes rejection. The reasons use Go's wording.
  */
-import { X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '#core/base/thrown.ts';
-import { type Certificate, readCertificate } from './certificate.ts';
+import { type Certificate, certificateFromDer, readCertificate } from './certificate.ts';
+import { DerReader, Tag } from './der-reader.ts';
 import { allowsName } from './name-constraints.ts';
 import { hasValidPolicies } from './policies.ts';
 
-const PEM_CERTIFICATE = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]*-----END (?:TRUSTED )?CERTIFICATE-----/g;
+/** Does not match a block that is commented out. */
+const PEM_CERTIFICATE = /-----BEGIN (?<!#.*)(?:TRUSTED )?CERTIFICATE-----[^-]*-----END (?:TRUSTED )?CERTIFICATE-----/g;
 const USAGES = { server: '2b06010505070301', client: '2b06010505070302' } as const;
 const ANY_USAGE = '551d2500';
 /** Bounds the signature checks that one handshake can cause. */
 const CANDIDATES_MAX = 100;
-const RSA_BITS_MIN = 1024;
 /** Applies to presented certificates, and not to trust anchors. */
 const RSA_BITS_MAX = 8192;
-const RSA_EXPONENT_MAX = 2n ** 31n - 1n;
-const CURVES: ReadonlySet<string> = new Set(['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']);
+const REJECTED_USAGES_TAG = 0xa0;
 
 export type Usage = keyof typeof USAGES;
 /** The leaf, and then each certificate's issuer. */
@@ -31,10 +31,16 @@ export function pemCertificates(content: Buffer | undefined): string[] {
   return content?.toString('latin1').match(PEM_CERTIFICATE) ?? [];
 }
 
+interface TrustedCertificate extends Certificate {
+  /** The trust settings of OpenSSL's TRUSTED CERTIFICATE format. Without any, every usage is trusted. */
+  readonly trustedUsages: readonly string[];
+  readonly rejectedUsages: readonly string[];
+}
+
 interface Anchor {
   readonly der: Buffer;
   /** Set at the first use. A string says why the certificate is malformed. */
-  parsed?: Certificate | string;
+  parsed?: TrustedCertificate | string;
 }
 
 export class TrustStore {
@@ -48,11 +54,10 @@ export class TrustStore {
   /** `presented`: the leaf, and then possible intermediate CAs in any order. Returns undefined if the leaf is valid. */
   whyUntrusted(presented: readonly X509Certificate[], usage: Usage): string | undefined {
     try {
-      const [leaf, ...intermediates] = presented.map(readCertificate);
+      const chain = presented.map(readCertificate);
+      const [leaf, ...intermediates] = chain;
       if (leaf === undefined) return 'no certificate was presented';
-      const isOversized = presented.some(
-        ({ publicKey }) => (publicKey.asymmetricKeyDetails?.modulusLength ?? 0) > RSA_BITS_MAX,
-      );
+      const isOversized = chain.some(({ rsaBits }) => rsaBits > RSA_BITS_MAX);
       if (isOversized) return `certificate has an RSA key of more than ${RSA_BITS_MAX} bits`;
       return whyInvalid(leaf) ?? this.#whyNoPath(leaf, intermediates, usage);
     } catch (error) {
@@ -60,9 +65,27 @@ export class TrustStore {
     }
   }
 
+  /**
+   * The leaf and then each certificate's issuer, as far as they are known, valid or not. Of several copies of an issuer,
+   * takes a presented one, or else the trust anchor that expires last.
+   */
+  chainOf(presented: readonly X509Certificate[]): X509Certificate[] {
+    const sent = presented.map((native) => attempt(() => readCertificate(native))).filter(isRead);
+    const chain: Certificate[] = [];
+    const issuerOf = (child: Certificate): Certificate | undefined =>
+      [...sent, ...this.#anchorsFor([child]).filter(isRead).toSorted(byLatestExpiry)].find(
+        (issuer) =>
+          issuer.subject === child.issuer &&
+          !chain.some((each) => isSameEntity(each, issuer)) &&
+          attempt(() => hasSigned(issuer, child)) === true,
+      );
+    for (let next = sent.find(({ native }) => native === presented[0]); next; next = issuerOf(next)) chain.push(next);
+    return chain.length === 0 ? presented.slice(0, 1) : chain.map(({ native }) => native);
+  }
+
   #whyNoPath(leaf: Certificate, intermediates: readonly Certificate[], usage: Usage): string | undefined {
     const related = this.#anchorsFor([leaf, ...intermediates]);
-    const anchors = related.filter((each) => typeof each !== 'string');
+    const anchors = related.filter(isRead).filter((anchor) => isTrustedFor(anchor, usage));
     if (anchors.some(({ native }) => native.raw.equals(leaf.native.raw))) return whyRestricted([leaf], usage);
     const candidates = [...anchors, ...intermediates];
     let candidatesLeft = CANDIDATES_MAX;
@@ -84,7 +107,7 @@ export class TrustStore {
   }
 
   /** Parses only the anchors that contain the name of an issuer, because a system has hundreds of CAs. */
-  #anchorsFor(presented: readonly Certificate[]): (Certificate | string)[] {
+  #anchorsFor(presented: readonly Certificate[]): (TrustedCertificate | string)[] {
     const names = presented.map(({ issuer }) => Buffer.from(issuer, 'hex'));
     return this.#anchors
       .filter(({ der }) => names.some((name) => der.includes(name)))
@@ -92,12 +115,42 @@ export class TrustStore {
   }
 }
 
-function parseAnchor(der: Buffer): Certificate | string {
+function parseAnchor(der: Buffer): TrustedCertificate | string {
+  const anchor = attempt(() => {
+    const parts = new DerReader(der, 0, der.length);
+    parts.skip(Tag.SEQUENCE);
+    const settings = parts.tag === Tag.SEQUENCE ? parts.enter(Tag.SEQUENCE) : undefined;
+    const usages = (tag: number): string[] =>
+      settings?.tag === tag ? settings.list(tag, (items) => items.hex(Tag.OBJECT_IDENTIFIER)) : [];
+    const [trustedUsages, rejectedUsages] = [usages(Tag.SEQUENCE), usages(REJECTED_USAGES_TAG)];
+    return { ...readCertificate(certificateFromDer(der)), trustedUsages, rejectedUsages };
+  });
+  return isRead(anchor) ? anchor : `malformed certificate in the CA file: ${anchor}`;
+}
+
+/** Returns the error's message if `read` throws. */
+function attempt<T>(read: () => T): T | string {
   try {
-    return readCertificate(new X509Certificate(der));
+    return read();
   } catch (error) {
-    return `malformed certificate in the CA file: ${messageOf(error)}`;
+    return messageOf(error);
   }
+}
+
+function isRead<T extends Certificate>(result: T | string): result is T {
+  return typeof result !== 'string';
+}
+
+function byLatestExpiry(a: Certificate, b: Certificate): number {
+  return b.native.validToDate.getTime() - a.native.validToDate.getTime();
+}
+
+function isTrustedFor({ trustedUsages, rejectedUsages }: TrustedCertificate, usage: Usage): boolean {
+  return !hasUsage(rejectedUsages, usage) && (trustedUsages.length === 0 || hasUsage(trustedUsages, usage));
+}
+
+function hasUsage(usages: readonly string[], usage: Usage): boolean {
+  return usages.includes(USAGES[usage]) || usages.includes(ANY_USAGE);
 }
 
 /** Detects loops, also through cross-signed copies of one CA. */
@@ -106,19 +159,13 @@ function isSameEntity(a: Certificate, b: Certificate): boolean {
 }
 
 function hasSigned(issuer: Certificate, child: Certificate): boolean {
-  return hasSupportedKey(issuer) && child.native.verify(issuer.native.publicKey);
-}
-
-function hasSupportedKey({ native: { publicKey } }: Certificate): boolean {
-  const { modulusLength = 0, publicExponent = 0n, namedCurve = '' } = publicKey.asymmetricKeyDetails ?? {};
-  if (publicKey.asymmetricKeyType !== 'rsa') return publicKey.asymmetricKeyType === 'ed25519' || CURVES.has(namedCurve);
-  return modulusLength >= RSA_BITS_MIN && publicExponent > 1n && publicExponent <= RSA_EXPONENT_MAX;
+  return issuer.hasSupportedKey && child.native.verify(issuer.native.publicKey);
 }
 
 /** The checks for every certificate of a path, the trust anchor included. */
 function whyInvalid(certificate: Certificate): string | undefined {
   if (certificate.hasUnknownCritical) return 'unhandled critical extension';
-  if (!hasSupportedKey(certificate)) return 'certificate has a weak or unsupported key';
+  if (!certificate.hasSupportedKey) return 'certificate has a weak or unsupported key';
   const { validFromDate, validToDate } = certificate.native;
   const now = new Date();
   if (validFromDate <= now && now <= validToDate) return undefined;
@@ -135,8 +182,7 @@ function whyNoIssuer(issuer: Certificate, below: Path, isAnchor: boolean): strin
 
 /** The checks for a complete path. */
 function whyRestricted(path: Path, usage: Usage): string | undefined {
-  const allowsUsage = ({ usages }: Certificate): boolean =>
-    usages.length === 0 || usages.includes(USAGES[usage]) || usages.includes(ANY_USAGE);
+  const allowsUsage = ({ usages }: Certificate): boolean => usages.length === 0 || hasUsage(usages, usage);
   if (!path.every(allowsUsage)) return 'certificate specifies an incompatible key usage';
   const allowsNames = ({ nameConstraints }: Certificate, at: number): boolean =>
     nameConstraints === undefined ||

@@ -39,9 +39,10 @@ export function whyUnverified(socket: TLSSocket, trust: TrustStore, usage: Usage
 export function verifyServer(dialled: Duplex, trust: TrustStore): void {
   // `dialled` may be the proxy that an HTTP/2 session exposes.
   dialled.prependOnceListener('secure', function (this: TLSSocket) {
-    // Node's host check needs the certificate after presentedChain() has taken it.
-    const certificate = this.getPeerCertificate(true);
-    this.getPeerCertificate = () => certificate;
+    // Node's host check needs the certificate after presentedChain() has taken it. It would also ask for the
+    // issuers, a search that never ends if two trusted CAs have signed each other.
+    const certificate = this.getPeerCertificate();
+    Object.assign(this, { getPeerCertificate: () => certificate });
     const reason = whyUnverified(this, trust, 'server');
     const { _handle: handle } = this as unknown as { readonly _handle?: { verifyError: () => Error | null } };
     if (handle) handle.verifyError = () => (reason === undefined ? null : new CertificateRefusal(reason));

@@ -1,5 +1,5 @@
 /** Builds certificates from DER, because libraries refuse to make invalid ones. OIDs are DER in hex. */
-import { constants, generateKeyPairSync, type KeyPairKeyObjectResult, sign, X509Certificate } from 'node:crypto';
+import { constants, generateKeyPairSync, type KeyPairKeyObjectResult, sign } from 'node:crypto';
 
 const DAY_MS = 24 * 3600_000;
 
@@ -32,6 +32,8 @@ export function newKeys(namedCurve = 'P-256'): KeyPairKeyObjectResult {
 export interface Draft {
   name: string;
   keys: KeyPairKeyObjectResult;
+  /** Replaces the public key of `keys` in the certificate. */
+  publicKey?: Buffer;
   /** undefined: self-signed. */
   issuer?: Draft;
   /** The ASN.1 string type of the issuer's name. */
@@ -59,10 +61,24 @@ export function issue(draft: Draft): string {
     distinguishedName(issuer.name, draft.issuerTag),
     sequence(...days.map(time)),
     distinguishedName(name),
-    keys.publicKey.export({ type: 'spki', format: 'der' }),
+    draft.publicKey ?? keys.publicKey.export({ type: 'spki', format: 'der' }),
     ...(extensions.length > 0 ? [der(0xa3, sequence(...extensions))] : []),
   );
-  return new X509Certificate(sequence(signed, algorithm, der(3, hex('00'), signature(signed)))).toString();
+  return pem(sequence(signed, algorithm, der(3, hex('00'), signature(signed))));
+}
+
+export function pem(content: Buffer, label = 'CERTIFICATE'): string {
+  return `-----BEGIN ${label}-----\n${content.toString('base64').replaceAll(/.{1,64}/g, '$&\n')}-----END ${label}-----\n`;
+}
+
+export function publicKeyInfo(algorithm: readonly Buffer[], key: Buffer): Buffer {
+  return sequence(sequence(...algorithm), der(3, hex('00'), key));
+}
+
+/** A public key for which no private key exists. */
+export function rsaKeyWith(exponent: Buffer): Buffer {
+  const numbers = sequence(der(2, Buffer.alloc(256, 0x7f)), der(2, exponent));
+  return publicKeyInfo([oid('2a864886f70d010101'), der(5)], numbers);
 }
 
 function signerOf(draft: Draft, { privateKey: key }: KeyPairKeyObjectResult): [Buffer, (data: Buffer) => Buffer] {

@@ -11,6 +11,8 @@ import {
   issue,
   newKeys,
   oid,
+  publicKeyInfo,
+  rsaKeyWith,
   sequence,
   TRUE,
 } from './chain-builder.ts';
@@ -114,6 +116,18 @@ const MALFORMED: Record<string, Change> = {
   'mask with a gap': constrain(0xa0, der(0x87, hex('7f000000ff00ff00'))),
 };
 
+const unused = (publicKey: Buffer): Change => twin(set({ name: 'unused', publicKey }));
+const KEYS: Record<string, Change> = {
+  'explicit curve': set({ keys: generateKeyPairSync('ec', { namedCurve: 'P-256', paramEncoding: 'explicit' }) }),
+  'compressed point': (draft) => {
+    const point = draft.keys.publicKey.export({ type: 'spki', format: 'der' }).subarray(-64);
+    const compressed = Buffer.of(2 + (point[63]! & 1), ...point.subarray(0, 32));
+    draft.publicKey = publicKeyInfo([oid('2a8648ce3d0201'), oid('2a8648ce3d030107')], compressed);
+  },
+  'an unused CA with an exponent of 8 bytes': unused(rsaKeyWith(Buffer.alloc(8, 0x7f))),
+  'an unused CA with an exponent of 9 bytes': unused(rsaKeyWith(Buffer.alloc(9, 0x7f))),
+};
+
 /** For each kind of name: its tag, constraints and names. */
 const NAMES: readonly (readonly [number, readonly string[], readonly string[]])[] = [
   [0x82, ['a.test', '.a.test', 'B.a.test', ''], ['a.test', 'b.A.test', 'ba.test', '*.a.test', 'b..a.test']],
@@ -200,7 +214,7 @@ export function generateChains(seed: number, mixes: number): Chain[] {
     return Array.from({ length: count }, () => [random.below(length), ...entries[random.below(entries.length)]!]);
   };
   for (const entry of Object.entries(STRUCTURE)) for (const at of [0, 1, 2]) add(3, [[at, ...entry]]);
-  for (const entry of Object.entries(MALFORMED)) add(3, [[1, ...entry]]);
+  for (const entry of Object.entries({ ...MALFORMED, ...KEYS })) add(3, [[1, ...entry]]);
   for (const steps of constraintSteps()) add(3, steps);
   const policy = (at: number, title: string): Step => [at, title, POLICIES[title]];
   const required = [

@@ -1,5 +1,5 @@
 /** TLS for one side, clients or peers: listeners that enforce the settings, and options for dialing. */
-import { X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import type { ConnectionOptions, SecureContext, TLSSocket } from 'node:tls';
 import tls from 'node:tls';
 import type { LookupFunction, Server } from 'node:net';
@@ -16,6 +16,7 @@ import { isFor, whyNotAllowed, whyRevoked } from './certificate-rules.ts';
 import { fileBackedCredentials, revocationSource, type TlsCredentials } from './credentials.ts';
 import { FileBacked, FileProblem } from './file-backed.ts';
 import { sendBadCertificate } from './refusal-alert.ts';
+import { certificateFromDer } from '../../x509/certificate.ts';
 import { CertificateRefusal, presentedChain, verifyServer } from '../../x509/verify-socket.ts';
 import { createTlsServer } from './tls-server.ts';
 import { WeakKeyLog } from './weak-key-log.ts';
@@ -108,7 +109,7 @@ export class TlsEndpoint {
       // With auto TLS, certificates are self-signed and cannot be verified.
       rejectUnauthorized: settings.selfSigned === undefined,
       checkServerIdentity: (host, { raw }) => {
-        const certificate = new X509Certificate(raw);
+        const certificate = certificateFromDer(raw);
         this.#weakKeys.check(certificate, host);
         const reason = isFor(certificate, host)
           ? whyNotAllowed(settings, certificate)

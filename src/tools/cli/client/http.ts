@@ -1,13 +1,14 @@
 /** HTTP requests and TLS handshakes along a route, with the settings of the gRPC channel. */
+import type { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { request as requestHttp, type Agent, type ClientRequest, type IncomingMessage } from 'node:http';
 import { request as requestHttps, type RequestOptions } from 'node:https';
 import { isIP } from 'node:net';
-import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
 import { ForwardingAgent, TunnellingAgent } from '#adapters/backup/s3/proxy-agents.ts';
 import { clientContext, clientTrust } from '#adapters/discovery/channel-credentials.ts';
 import type { TrustStore } from '#adapters/x509/trust-store.ts';
-import { verifyServer } from '#adapters/x509/verify-socket.ts';
+import { presentedChain, verifyServer } from '#adapters/x509/verify-socket.ts';
 import { CALL_TIMEOUT_MS, tlsFiles } from './channel.ts';
 import type { ConnectionSettings } from './options.ts';
 import type { Route } from './routes.ts';
@@ -63,14 +64,11 @@ export class HttpClient {
   }
 
   /** The server's certificate and its issuers, unverified so that an expired one is seen too. Sends no request. */
-  certificates(): Promise<DetailedPeerCertificate[]> {
+  certificates(): Promise<readonly X509Certificate[]> {
     return this.#send({ rejectUnauthorized: false }, async (request) => {
       const [socket] = (await once(request, 'socket')) as [TLSSocket];
       await once(socket, 'secureConnect');
-      const chain: DetailedPeerCertificate[] = [];
-      // A root is its own issuer.
-      let next: DetailedPeerCertificate | undefined = socket.getPeerCertificate(true);
-      for (; next?.raw !== undefined && !chain.includes(next); next = next.issuerCertificate) chain.push(next);
+      const chain = this.#trust?.chainOf(presentedChain(socket)) ?? presentedChain(socket);
       if (chain.length === 0) throw new Error('the server sent no certificate');
       return chain;
     });

@@ -80,7 +80,7 @@ function visibleFlags(values: ReadonlyMap<string | undefined, string | undefined
 export async function readCertificates(route: Route, settings: ConnectionSettings): Promise<Observed<Certificate[]>> {
   if (!route.isTls) return [];
   return withClient(route, settings, 'certificate', async (client) =>
-    (await client.certificates()).map(({ raw }) => certificateOf(raw)),
+    (await client.certificates()).map((each) => certificateOf(Buffer.from(each.toString()))),
   );
 }
 
