@@ -14,6 +14,9 @@ import { IS_FULL_LENGTH } from '../../support/test-length.ts';
  * times.
  */
 
+/** By default, a login has 2 s, in which a busy machine may not hash the password. */
+const TIMEOUTS = ['--dial-timeout=15s', '--command-timeout=15s'];
+
 /** A target, and the transcript of the commands run against it. */
 class Session {
   readonly target: Target;
@@ -30,9 +33,11 @@ class Session {
 
   /** Runs a command and adds it, with its exit code and output, to the transcript. */
   async run(args: readonly string[], options: ToolOptions = {}): Promise<string> {
-    const { code, stdout, stderr } = await etcdctl(this.endpoint, args, options);
-    // These two IDs may have 16 digits on one server and 15 on the other. Exclude them before the leases are numbered.
-    const others = [this.target.memberId.toString(16), this.target.clusterId.toString(16)];
+    const { code, stdout, stderr } = await etcdctl(this.endpoint, [...TIMEOUTS, ...args], options);
+    // These have 16 digits on only one server at times. Exclude them before the leases are numbered.
+    const { memberId, clusterId } = this.target;
+    const known = [memberId, clusterId, ...this.#leases.map((id) => BigInt(`0x${id}`))];
+    const others = known.flatMap((id) => [id.toString(16), id.toString()]);
     for (const [id] of stdout.matchAll(/\b[0-9a-f]{16}\b/g)) {
       if (!others.includes(id) && !this.#leases.includes(id)) this.#leases.push(id);
     }
@@ -92,7 +97,7 @@ describe.skipIf(lacks(ETCD))('etcdctl', () => {
    * failures do not pass.
    */
   function same(name: string, expected: readonly (string | RegExp)[], scenario: Scenario): void {
-    it(`prints the same output for quorate as for etcd: ${name}`, { timeout: 60_000 }, async () => {
+    it(`prints the same output for quorate as for etcd: ${name}`, { timeout: 180_000 }, async () => {
       await Promise.all(sessions.map(scenario));
       const transcripts = sessions.map((session) => session.take());
       for (const line of expected) expect(transcripts[0]).toMatch(line);

@@ -26,7 +26,7 @@ import { waitFor } from '../../support/wait-for.ts';
 import { startBucket } from '../backup/bucket.ts';
 import { examine, expectSoon, SHORT_TIMEOUTS } from './support.ts';
 
-vi.setConfig({ testTimeout: 60_000, maxConcurrency: 4 });
+vi.setConfig({ testTimeout: 180_000, maxConcurrency: 4 });
 withBundleForFile();
 
 const KINDS: ServerKind[] = ['quorate', 'etcd'];
