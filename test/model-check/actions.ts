@@ -121,7 +121,7 @@ function recoveryActions(cluster: Cluster, a: number, b: number): Record<string,
     'lose-wal': asking(mayLose, ({ response }) => ({ kind: 'lose-wal', response })),
     join: asking((own, other) => own.phase === 'off' && isListedBy(other), startEmpty),
     query: asking(
-      ({ phase }) => phase === 'checking',
+      ({ isChecking }) => isChecking,
       ({ response }) => ({ kind: 'query', peer, response }),
     ),
     adopt: asking(

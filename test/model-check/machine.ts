@@ -1,9 +1,9 @@
 /** A member across its runs, as a deterministic function of its inputs. */
-import { must } from '#core/base/assert.ts';
 import { sendHeartbeats } from '#core/raft/replication.ts';
 import { NONE, type ConfChange, type Message } from '#core/raft/types.ts';
 import { DataLossCheck, type DataLossCheckDeps } from '#server/peers/data-loss-check.ts';
 import type { PeerCondition, PeerMembers } from '#server/peers/peer-transport.ts';
+import { repeatedCheck, type VoteFloorCheckDeps } from '#server/peers/vote-floor-check.ts';
 import { bootstrapDisk, EMPTY_DISK, logEndOf, withDiscardedLog, withoutWal, type Database, type Disk } from './disk.ts';
 import { Process, type Host } from './process.ts';
 import type { Scope } from './scopes.ts';
@@ -39,6 +39,7 @@ export type Input =
 export interface View {
   readonly id: bigint;
   readonly phase: 'off' | 'checking' | 'running';
+  readonly isChecking: boolean;
   readonly isLeader: boolean;
   readonly term: number;
   readonly log: readonly string[];
@@ -61,7 +62,7 @@ export class Machine implements Host {
   nonces = 0;
   copy: Disk | undefined;
   process: Process | undefined;
-  /** The data-loss check of a start, and the responses of its current poll. */
+  /** The data-loss check of a start or of a vote floor, and the responses of its current poll. */
   checking: { readonly check: DataLossCheck; responses: [bigint, PeerMembers][] } | undefined;
   isJoinerThatVoted = false;
 
@@ -74,9 +75,10 @@ export class Machine implements Host {
   /** Returns the messages that the input causes. */
   take(input: Input): Message[] {
     if (input.kind === 'start-empty') this.#startEmpty(input.response);
-    else if (this.checking !== undefined) this.#check(input);
+    else if (input.kind === 'query' || input.kind === 'conclude') this.#check(input);
     else if (this.process !== undefined) this.#run(this.process, input);
     this.process?.settle();
+    if (this.process !== undefined && this.process.raft.voteFloor === undefined) this.checking = undefined;
     this.isJoinerThatVoted ||= !this.#isInitial(this.id) && this.disk.hardState.vote !== NONE;
     const sent = this.sent.splice(0);
     return input.kind === 'beat' ? sent.filter(({ to }) => to === input.peer) : sent;
@@ -88,6 +90,7 @@ export class Machine implements Host {
     return {
       id,
       phase: process !== undefined ? 'running' : this.checking === undefined ? 'off' : 'checking',
+      isChecking: this.checking !== undefined,
       isLeader: process?.raft.role === 'leader',
       term: process?.raft.term ?? 0,
       log: process?.log ?? [],
@@ -160,22 +163,28 @@ export class Machine implements Host {
   }
 
   #check(input: Input): void {
-    const { check, responses } = must(this.checking, 'data-loss check');
+    if (this.checking === undefined) return;
+    const { check, responses } = this.checking;
     if (input.kind === 'query' && !responses.some(([peer]) => peer === input.peer)) {
       responses.push([input.peer, input.response]);
       responses.sort(([a], [b]) => Number(a - b));
     }
     if (input.kind !== 'conclude') return;
-    const { kind } = check.conclude(new Map(responses.splice(0)));
+    const finding = check.conclude(new Map(responses.splice(0)));
     // Only log messages and the choice of peers use these.
     check.responses = check.awaited = [];
-    if (kind !== 'undecided') this.#boot({ ...EMPTY_DISK, marker: { isCertain: kind === 'has-run' } });
+    if (finding.kind === 'has-run') this.#boot({ ...EMPTY_DISK, marker: { isCertain: true } });
+    if (finding.kind !== 'new') return;
+    const { voteFloor } = finding;
+    if (this.process === undefined) this.#boot({ ...EMPTY_DISK, marker: { isCertain: false, voteFloor } });
+    else this.process.raft.lowerVoteFloor(voteFloor);
   }
 
   #boot(disk: Disk): void {
     this.disk = disk;
-    this.checking = undefined;
+    this.checking = { check: repeatedCheck(this.id, { clusterId: 1n } as VoteFloorCheckDeps), responses: [] };
     this.process = new Process(this);
+    if (this.process.raft.voteFloor === undefined) this.checking = undefined;
     this.process.settle();
   }
 
@@ -186,9 +195,7 @@ export class Machine implements Host {
     });
     const { index, term } = logEndOf(this.disk);
     const raft = this.process?.raft;
-    const conditions: PeerCondition[] = [];
-    if (raft?.isCatchingUp === true) conditions.push('no-log');
-    if (raft?.isShrinkingToTwo === true) conditions.push('shrinking');
+    const conditions: PeerCondition[] = raft?.isCatchingUp === true ? ['no-log'] : [];
     const leadership = raft && { term: raft.term, leader: raft.leader, appendedIndex: raft.lastIndex };
     const progress = { logTerm: term, lastIndex: index, appliedIndex: applied.length, conditions, leadership };
     return { clusterId: 1n, members, progress };

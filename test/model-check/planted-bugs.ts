@@ -105,16 +105,30 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     { 'retried-write': 'write applied twice' },
     core('proposals', 'forward(state, payloads, state.term)', 'forward(state, payloads, ANY_TERM)'),
   ),
-  bug('joins-before-the-peers-catch-up', { 'emptied-joiner': 'incomplete leader' }, check('if (isNew)', 'if (true)')),
   bug(
-    'joins-beside-an-older-configuration',
-    { 'joiner-after-a-removal': 'incomplete leader' },
-    check(' && !hasMissedChange', ''),
+    'votes-below-the-floor',
+    {
+      'emptied-joiner': 'incomplete leader',
+      'joiner-after-a-removal': 'incomplete leader',
+      'joiner-after-an-addition': 'incomplete leader',
+      'joiner-and-a-pending-removal': 'incomplete leader',
+    },
+    core('elections', ' && reachesFloor', ''),
+  ),
+  bug(
+    'campaigns-below-the-floor',
+    { 'joiner-and-a-partial-log': 'incomplete leader' },
+    core('raft-state', ' && this.voteFloor === undefined', ''),
+  ),
+  bug(
+    'never-lowers-the-floor',
+    { 'joiner-and-a-crashed-leader': 'no progress' },
+    core('raft', 'state.newcomer = { ...newcomer, voteFloor };', ''),
   ),
   bug(
     'joins-beside-a-silent-voter',
     { 'joiner-and-a-silent-leader': 'incomplete leader' },
-    check('ofVoters.size < others.length', 'false'),
+    check('ofVoters.size < others.size', 'false'),
   ),
   bug(
     'trusts-a-deposed-leader',

@@ -133,9 +133,34 @@ const LOSSES: readonly Scope[] = [
     name: 'joiner-and-a-pending-removal',
     voters: 2,
     joiners: 1,
-    // Only member 1 can be elected, and it needs member 3. A removal that commits here is a limit in raft.md.
-    prefix: `${JOINED}; remove 2 at 1; cut 1 2; deliver 1 3; step-down 1; lose-disk 3 1`,
-    budgets: { exchange: ANY, 'query|conclude': ANY, timeout: 2 },
+    // Member 3 has acknowledged a removal that member 2 has missed.
+    prefix: `${JOINED}; remove 2 at 1; cut 1 2; deliver 1 3; lose-disk 3 1`,
+    budgets: { exchange: ANY, 'query|conclude': ANY, 'step-down 1': 1, timeout: 2, 'cut 3': 1 },
+  },
+  {
+    name: 'joiner-after-an-addition',
+    voters: 2,
+    joiners: 2,
+    // Member 2 has missed the addition, so its quorum is still two of three.
+    prefix: `${JOINED}; add 4 at 1; cut 1 2; exchange 1 3; cut 1 2; join 4 1; query 4 1; query 4 3; conclude 4; heartbeat 1 4; lose-disk 3 1`,
+    budgets: { exchange: ANY, 'query 3|conclude 3': ANY, 'crash 3': 1, 'timeout 2': 1 },
+  },
+  {
+    name: 'joiner-and-a-partial-log',
+    voters: 2,
+    joiners: 1,
+    splitsAppends: true,
+    // The next leader sends member 3 the log again, entry by entry.
+    prefix: `${JOINED}; propose 1; exchange 1 3; cut 1 2; lose-disk 3 1; query 3 1; query 3 2; conclude 3; step-down 1; timeout 1; cut 1 2; deliver 1 3; deliver 3 1; cut 1 2`,
+    budgets: { 'deliver (1 3|3 1)': ANY, 'exchange 2 3': ANY, 'timeout [23]': 1 },
+  },
+  {
+    name: 'joiner-and-a-crashed-leader',
+    voters: 1,
+    joiners: 1,
+    // The vote floor is an entry that the leader may never sync.
+    prefix: `timeout 1; add 2 at 1; stall 1; propose 1; join 2 1; query 2 1; conclude 2`,
+    budgets: { exchange: ANY, heartbeat: 1, resume: ANY, 'query|conclude': ANY, crash: 2, timeout: 1 },
   },
   {
     name: 'rollback',

@@ -27,8 +27,8 @@ export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
   mutation(
     'a member that joins votes before its peers confirm that it has never run',
     'src/member/bootstrap/join-cluster.ts',
-    'const isNew = await isConfirmedNew(check, found, deps);',
-    'const isNew: boolean | undefined = true;',
+    'const rejoining = await awaitFinding(check, found, deps);',
+    'const rejoining: RejoiningOptions | undefined = { isCertain: false };',
   ),
   mutation(
     'a member does not detect that its disk was rolled back',

@@ -90,6 +90,7 @@ describe('simulator', () => {
     [926_427, 'a member that never ran counts after another member loses its disk'],
     [927_713, 'a member that caught up without a database is not rejoining after a restart'],
     [927_903, 'the extension of leases after a disk stall keeps a renewal'],
+    [928_664, 'an emptied joiner does not elect a voter that missed an addition'],
   ])('regression seed %d violates no invariant: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });

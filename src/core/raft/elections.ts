@@ -5,6 +5,7 @@ import { EntryType, MessageType, type Entry, type Message } from '../gen/raftpb.
 import { addsVoter, isConfChangeEntry } from './conf-change.ts';
 import { ABSTENTION, isAbstention, newMessage } from './messages.ts';
 import type { VoteResult } from './quorum.ts';
+import { isAtOrAfter } from './raft-log.ts';
 import type { RaftState } from './raft-state.ts';
 import type { Vote } from './tracker.ts';
 import { isInEveryQuorum, requiredVoters } from './two-voters.ts';
@@ -90,7 +91,10 @@ export function onVoteRequest(state: RaftState, message: Message): void {
     (state.vote === NONE && state.leader === NONE) ||
     (preVote && message.term > state.term);
   const mayVote = state.rejoining?.mayVoteFor(message) !== false;
-  const granted = free && state.log.isUpToDate(message.index, message.logTerm) && mayVote;
+  const { voteFloor } = state;
+  const reachesFloor =
+    voteFloor === undefined || isAtOrAfter({ index: message.index, term: message.logTerm }, voteFloor);
+  const granted = free && state.log.isUpToDate(message.index, message.logTerm) && mayVote && reachesFloor;
   const response = newMessage(preVote ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp, message.from);
   // A granted pre-vote carries the requested term. A refusal carries this member's term, for the candidate to adopt.
   response.term = granted ? message.term : state.term;

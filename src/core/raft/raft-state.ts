@@ -14,7 +14,7 @@ import { confStateOf, configurationFrom, type Configuration } from './configurat
 import { Durability } from './durability.ts';
 import { hexIdLogger } from './hex-id-logger.ts';
 import { isAbstention, isForwardedRequest } from './messages.ts';
-import { RaftLog, payloadBytes } from './raft-log.ts';
+import { isAtOrAfter, RaftLog, payloadBytes } from './raft-log.ts';
 import { ReadOnly, type PendingRead } from './read-only.ts';
 import { RejoiningRules } from './rejoining.ts';
 import { Tracker } from './tracker.ts';
@@ -24,6 +24,7 @@ import {
   type RaftOptions,
   type ReadState,
   type RejoiningOptions,
+  type LogPosition,
   type Role,
   type StateFault,
 } from './types.ts';
@@ -135,8 +136,16 @@ export class RaftState {
 
   /** Whether this member may campaign: it is a voter with a complete log, a trusted state machine and a working disk. */
   get promotable(): boolean {
-    const hasFullLog = !this.log.awaitsSnapshot && this.rejoining === undefined;
+    const hasFullLog = !this.log.awaitsSnapshot && this.rejoining === undefined && this.voteFloor === undefined;
     return this.tracker.isVoter(this.id) && hasFullLog && this.stateFaults.size === 0 && this.diskHealth !== 'stalled';
+  }
+
+  /** See RejoiningOptions.voteFloor. undefined once this log reaches it, and on a sole voter, which has no peer to wait for. */
+  get voteFloor(): LogPosition | undefined {
+    const { log, tracker, id } = this;
+    const floor = this.newcomer?.voteFloor;
+    if (floor === undefined || isAtOrAfter({ index: log.lastIndex, term: log.lastTerm }, floor)) return undefined;
+    return tracker.configuration.voters.size === 1 && tracker.isVoter(id) ? undefined : floor;
   }
 
   /** See RejoiningRules.isPassive. */

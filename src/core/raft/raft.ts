@@ -17,7 +17,7 @@ import { onForwardedProposal, propose, proposeConfChange } from './proposals.ts'
 import { RaftState } from './raft-state.ts';
 import { onReadResponse, onReadRoundResponse, readIndexAlone, requestRead } from './reads.ts';
 import { autoLeave, reconfigure } from './reconfiguration.ts';
-import { admitsLeader, hasCaughtUp } from './rejoining.ts';
+import { admitsLeader, hasCaughtUp, isDeposed } from './rejoining.ts';
 import {
   advanceCommit,
   countOwnAppend,
@@ -31,9 +31,10 @@ import {
   sendHeartbeats,
 } from './replication.ts';
 import { finishDeparture, startTransfer } from './transfer.ts';
-import { requiredVoters } from './two-voters.ts';
+import { isAtOrAfter } from './raft-log.ts';
 import {
   NONE,
+  type LogPosition,
   type DiskHealth,
   type ProgressStatus,
   type ProposalOutcome,
@@ -99,11 +100,6 @@ export class Raft {
     return this.#state.log.unappliedChanges().length > 0;
   }
 
-  /** Whether an unapplied change leaves two voters. This member then needs the support of both to be elected. */
-  get isShrinkingToTwo(): boolean {
-    return this.configuration.voters.size > 2 && requiredVoters(this.#state).length > 0;
-  }
-
   setDiskHealth(health: DiskHealth): void {
     this.#state.diskHealth = health;
   }
@@ -119,6 +115,19 @@ export class Raft {
     return this.#state.rejoining !== undefined;
   }
 
+  /** The entry that a candidate's log must reach to get this member's vote, if its own log does not (rejoining.ts). */
+  get voteFloor(): LogPosition | undefined {
+    return this.#state.voteFloor;
+  }
+
+  /** Takes the result of a repeated data-loss check. undefined means that any log suffices. */
+  lowerVoteFloor(voteFloor: LogPosition | undefined): void {
+    const state = this.#state;
+    const { newcomer } = state;
+    if (newcomer?.voteFloor === undefined || (voteFloor && isAtOrAfter(voteFloor, newcomer.voteFloor))) return;
+    state.newcomer = { ...newcomer, voteFloor };
+  }
+
   /** Unlike `leader`, this also turns false on a member that cannot campaign and so never forgets its last leader. */
   get hearsLeader(): boolean {
     const { leader, electionElapsed, limits } = this.#state;
@@ -132,7 +141,8 @@ export class Raft {
 
   /** Whether this member would currently accept messages from the leader of `term`. */
   mayFollow(term: number): boolean {
-    return term >= this.#state.term && this.#state.rejoining?.mayFollow(term) !== false;
+    const state = this.#state;
+    return term >= state.term && !isDeposed(state, term) && state.rejoining?.mayFollow(term) !== false;
   }
 
   /** Whether a leadership transfer is in progress. Proposals are dropped until it completes or times out. */
@@ -218,6 +228,7 @@ export class Raft {
     const state = this.#state;
     if (isLocalMessage(message.type)) return;
     if (isPeerResponse(message.type) && !state.tracker.isMember(message.from)) return;
+    if (isFromLeader(message.type) && isDeposed(state, message.term)) return;
     if (!this.#admitTerm(message)) return;
     if (isFromLeader(message.type) && !admitsLeader(state, message)) return;
     if (message.type === MessageType.MsgVote || message.type === MessageType.MsgPreVote) onVoteRequest(state, message);
@@ -573,7 +584,7 @@ export class Raft {
     if (rejoining === undefined && newcomer === undefined) return;
     const rejoinEntry = rejoining?.noteLeaderMessage(state, message);
     if (rejoinEntry !== undefined) this.propose([rejoinEntry]);
-    if (!(rejoining?.isComplete(state) ?? hasCaughtUp(state))) return;
+    if (!(rejoining?.isComplete(state) ?? hasCaughtUp(state)) || state.voteFloor !== undefined) return;
     state.rejoining = undefined;
     state.newcomer = undefined;
     this.#rejoinedIndex = rejoining?.isPassive === true ? log.committed : log.lastIndex;

@@ -16,6 +16,9 @@
  *
  * A member that discards an intact log, to get a snapshot from an etcd leader, has forgotten nothing. It keeps its term
  * and vote, votes as if it had that log, and has caught up once it holds an entry of a later leader.
+ *
+ * A member that joins as new may have run without its peers' knowledge. It votes as if its log ended at its vote floor,
+ * the longest log among enough of them (server/peers/data-loss-check.ts), until its own log reaches that entry.
  */
 import { equalBytes } from '../base/bytes.ts';
 import { MessageType, type Message } from '../gen/raftpb.ts';
@@ -96,6 +99,11 @@ export class RejoiningRules {
 /** Whether the log holds an entry of the current leader's term, and therefore all entries before it. */
 export function hasCaughtUp({ log, term }: Pick<RejoiningState, 'log' | 'term'>): boolean {
   return log.lastTerm === term;
+}
+
+/** Whether the vote floor shows that the leader of `term` has a successor, which this member may have forgotten. */
+export function isDeposed({ voteFloor }: { readonly voteFloor: LogPosition | undefined }, term: number): boolean {
+  return voteFloor !== undefined && term < voteFloor.term;
 }
 
 /**

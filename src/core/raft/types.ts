@@ -68,6 +68,8 @@ export interface RejoiningOptions {
    * then votes as if it still had the log.
    */
   readonly discardedEnd?: LogPosition | undefined;
+  /** Set if the loss is uncertain: a log that reaches this entry holds all that the member may have acknowledged. */
+  readonly voteFloor?: LogPosition | undefined;
   /** Called when an uncertain loss becomes certain. The callback must record that durably before it returns. */
   readonly onCertain?: (() => void) | undefined;
 }

@@ -62,26 +62,26 @@ export async function prepareJoin(
     responses.flatMap((each) => each.members).some(({ id, clientURLs }) => id === self.id && clientURLs.length > 0);
   if (hasRun) return { ...found, rejoining: { isCertain: true } };
   const check = new DataLossCheck({ memberId: self.id, calls: deps.calls, clock: deps.clock, joined: found });
-  const isNew = await isConfirmedNew(check, found, deps);
-  if (isNew === undefined) return prepareJoin(config, initialCluster, deps);
-  return { ...found, rejoining: { isCertain: !isNew } };
+  const rejoining = await awaitFinding(check, found, deps);
+  return rejoining === undefined ? prepareJoin(config, initialCluster, deps) : { ...found, rejoining };
 }
 
 /**
  * A lagging member may not know that this one has run, so enough voters must confirm that it has not (data-loss-check.ts).
- * Resolves with false if the member must rejoin, and with undefined if none of them lists this ID any more.
+ * Resolves with undefined if none of them lists this ID any more.
  */
-async function isConfirmedNew(
+async function awaitFinding(
   check: DataLossCheck,
   { members, self }: FoundCluster,
   { clock, logger, signal }: JoinDeps,
-): Promise<boolean | undefined> {
+): Promise<RejoiningOptions | undefined> {
   const others = members.filter(({ id }) => id !== self.id);
   const urls = new Map(others.map(({ id, peerURLs }) => [id, peerURLs]));
   const wait = backoff(clock, signal);
   for (;;) {
     const finding = await check.poll(urls);
-    if (finding.kind !== 'undecided') return finding.kind === 'new';
+    if (finding.kind === 'has-run') return { isCertain: true };
+    if (finding.kind === 'new') return { isCertain: false, voteFloor: finding.voteFloor };
     const lists = check.responses.map((response) => response.members);
     if (lists.length > 0 && !lists.flat().some(({ id }) => id === self.id)) return undefined;
     // The first contacts may all be removed before the check ends.

@@ -1,5 +1,6 @@
 /** Step 1 of building a member: Raft over the recovered log, the peer transport and the membership. */
 import { SeededRandom } from '#core/base/random.ts';
+import type { Member } from '#core/membership/member.ts';
 import type { Raft } from '#core/raft/raft.ts';
 import { NONE } from '#core/raft/types.ts';
 import { LeaderlessLog } from '#server/background/leaderless-log.ts';
@@ -9,6 +10,7 @@ import { LogBarrier } from '#server/raft/log-barrier.ts';
 import { LogCompactor } from '#server/raft/log-compactor.ts';
 import { NO_PEERS } from '#server/peers/no-peers.ts';
 import type { PeerCalls, PeerTransport } from '#server/peers/peer-transport.ts';
+import { VoteFloorCheck } from '#server/peers/vote-floor-check.ts';
 import { Proposals } from '#server/raft/proposals.ts';
 import { RaftNode } from '#server/raft/raft-node.ts';
 import { encodeRejoinEntry } from '#server/raft/rejoin-entry.ts';
@@ -35,6 +37,7 @@ export interface Consensus {
   readonly logCompactor: LogCompactor;
   readonly rejoining: RejoiningWatch;
   readonly leaderless: LeaderlessLog;
+  readonly voteFloorCheck: VoteFloorCheck;
 }
 
 /** Builds the components without starting them. */
@@ -55,6 +58,16 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     state.rejoining !== undefined,
   );
   const leaderless = new LeaderlessLog({ raft, transport, clock, logger: raftLogger, electionMs: config.electionMs });
+  const contacts = (): Member[] => [...state.contacts, ...state.cluster.members()];
+  const voteFloorCheck = new VoteFloorCheck({
+    raft,
+    clusterId,
+    contacts,
+    transport,
+    calls,
+    clock,
+    electionMs: config.electionMs,
+  });
   if (state.markers.compared === 'lacking') {
     raft.neverLead('lacks-data');
     logger.error(LACKING, { member: memberId.toString(16) });
@@ -99,6 +112,7 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     logCompactor,
     rejoining,
     leaderless,
+    voteFloorCheck,
   };
 }
 

@@ -190,6 +190,7 @@ export class LocalMember {
     node.start({ ...partners, send: (messages) => partners.send(this.#failover.sendable(messages)) });
     this.server.disk.start();
     this.#consensus.leaderless.start();
+    this.#consensus.voteFloorCheck.start();
     this.integrity.start();
     if (awaited !== undefined) installer.begin(awaited);
     // Apply the committed entries first. On the first start, they define the voters.
@@ -240,7 +241,7 @@ export class LocalMember {
   #ownComponents(): void {
     const scope = this.#scope;
     const { server, backup, flusher, integrity } = this;
-    const { transport, calls, membership, node, applyLoop, logCompactor, leaderless } = this.#consensus;
+    const { transport, calls, membership, node, applyLoop, logCompactor, leaderless, voteFloorCheck } = this.#consensus;
     const { jobs, background, watchDriver, workerHistory } = this.#services;
     const { snapshotDispatch, logFeed, installer } = this.#exchange;
     let verified: Promise<void> | undefined;
@@ -263,7 +264,7 @@ export class LocalMember {
 
     // These stop within one synchronous step.
     scope.own(applyLoop, node, jobs, server.core);
-    scope.own(workerHistory, watchDriver, logFeed, snapshotDispatch, leaderless, membership);
+    scope.own(workerHistory, watchDriver, logFeed, snapshotDispatch, leaderless, voteFloorCheck, membership);
 
     // The backup's last upload needs Raft and the WAL. It may take 20 seconds, which a failed start does not wait for.
     scope.defer(() => (this.#isStopRequested ? backup?.stop() : backup?.abort()));

@@ -116,6 +116,7 @@ export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberSta
     peerAdmission: admission,
     streams,
     historyGuard: makeHistoryGuard(made, status),
+    voteFloorCheck: consensus.voteFloorCheck,
     onNote: (note) => integrity.receive(note, (to) => snapshotDispatch.supply(to)),
     conditions: () => integrity.peerConditions,
     wantedIndexMin: () => integrity.wantedIndexMin,

@@ -17,7 +17,7 @@ const NEXT_LINE_AFTER = 30;
 export interface LeaderlessLogDeps {
   readonly raft: Pick<
     Raft,
-    'awaitsSnapshot' | 'configuration' | 'hasLostLog' | 'hearsLeader' | 'id' | 'isCatchingUp' | 'term'
+    'awaitsSnapshot' | 'configuration' | 'hasLostLog' | 'hearsLeader' | 'id' | 'isCatchingUp' | 'term' | 'voteFloor'
   >;
   readonly transport: Pick<PeerTransport, 'peers' | 'problemWith'>;
   readonly electionMs: number;
@@ -62,8 +62,10 @@ export class LeaderlessLog {
 
   #reason(): string {
     const { raft, transport } = this.#deps;
-    const { configuration } = raft;
+    const { configuration, voteFloor } = raft;
     if (raft.hasLostLog) return `it has lost its log: ${REJOINING_WAIT}`;
+    if (voteFloor !== undefined)
+      return `it started without data, and votes only for a member that holds entry ${voteFloor.index}: start the other voters`;
     if (raft.term === 0) return 'no leader has contacted it since it started without data';
     if (raft.isCatchingUp) return 'it has not caught up, and waits for the other voters to elect a leader';
     if (raft.awaitsSnapshot) return 'it cannot campaign while it installs a snapshot';

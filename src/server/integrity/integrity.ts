@@ -82,7 +82,7 @@ export interface IntegrityDeps {
     Server,
     'alarms' | 'applyLoop' | 'backend' | 'clock' | 'cluster' | 'core' | 'limits' | 'memberId' | 'transport' | 'volumes'
   >;
-  readonly raft: Pick<Raft, 'hasUnappliedChange' | 'isShrinkingToTwo' | 'neverLead'>;
+  readonly raft: Pick<Raft, 'hasUnappliedChange' | 'neverLead'>;
   readonly status: () => MemberStatus;
   readonly digests: ApplyDigests;
   readonly agreement: Agreement;
@@ -188,7 +188,6 @@ export class Integrity {
       'no-log': !may(status, 'offerLog'),
       'no-database': !may(status, 'offerDatabase'),
       reconfiguring: this.#deps.raft.hasUnappliedChange,
-      shrinking: this.#deps.raft.isShrinkingToTwo,
     };
     return PEER_CONDITIONS.filter((condition) => holds[condition]);
   }

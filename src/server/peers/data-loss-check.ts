@@ -6,25 +6,24 @@
  * possible quorum contains a peer that has never seen it serve. An initial member also counts as new while no member has served
  * and no log has an entry of a leader: a new cluster must not wait for initial members that are still to be started.
  *
- * The member may have acknowledged entries before it first served. So the same number of peers must hold the longest log
- * that any of them had when enough first responded. After that, no candidate without those entries can win.
- *
- * A joining member waits for stronger evidence while the others are a quorum without it. A wait leaves no state behind, so
- * the member can still count once the others need it. docs/internals/raft.md, "Checking", has the limits.
+ * The member may have acknowledged entries before it first served. The longest log of those peers holds all that have
+ * committed. A joining member takes its end as the vote floor (core/raft/rejoining.ts). An initial member already runs, and
+ * admits only the peers that hold that log, until a quorum does. docs/internals/raft.md, "Checking", has the limits.
  */
 import { messageOf } from '#core/base/thrown.ts';
 import type { Member } from '#core/membership/member.ts';
 import type { Clock } from '#core/ports/clock.ts';
+import type { LogPosition } from '#core/raft/types.ts';
 import { BOOTSTRAP_TERM } from '../raft/bootstrap.ts';
 import { endsWithin } from '../sleep.ts';
 import { type KnownMembers, newest, votersAmong } from './known-members.ts';
-import type { MemberProgress, PeerCalls, PeerCondition, PeerMembers } from './peer-transport.ts';
+import type { MemberProgress, PeerCalls, PeerMembers } from './peer-transport.ts';
 import type { StreamQueries } from './stream-queries.ts';
 
 export type Finding =
   /** Enough peers have confirmed that this member never ran, or the cluster itself is new. */
-  | { readonly kind: 'new' }
-  /** A peer lists this member's client URLs, so it has run. A joining member also assumes this if it blocks an election. */
+  | { readonly kind: 'new'; readonly voteFloor?: LogPosition | undefined }
+  /** A peer lists this member's client URLs, so it has run. */
   | { readonly kind: 'has-run' }
   /** Poll again. The `trusted` peers hold all that this member may have acknowledged, so it may follow them meanwhile. */
   | { readonly kind: 'undecided'; readonly trusted: ReadonlySet<bigint> };
@@ -42,6 +41,8 @@ export interface DataLossCheckDeps {
   readonly clock: Clock;
   /** Set for a member that joins a running cluster: the response in which it found itself. */
   readonly joined?: PeerMembers | undefined;
+  /** The member has passed the check and runs, so the peers may list its client URLs. Only the vote floor is wanted. */
+  readonly isRepeated?: boolean;
 }
 
 /** A peer that is down must not delay the check. The timeout doubles each time it expires, so that slow peers are heard too. */
@@ -55,7 +56,7 @@ export class DataLossCheck {
   #timeoutMs = TIMEOUT_MS_MIN;
   /** The responses received in the last poll(). */
   responses: readonly KnownMembers[] = [];
-  /** The voters that did not respond in the last poll(), or were behind. */
+  /** The voters that did not respond in the last poll(). */
   awaited: readonly Member[] = [];
   /** Why the last call to a peer failed, by its ID. */
   readonly errors = new Map<bigint, string>();
@@ -97,14 +98,14 @@ export class DataLossCheck {
 
   /** Decides on the responses of one poll, without any I/O. */
   conclude(responses: Responses): Finding {
-    const { memberId, joined } = this.#deps;
+    const { memberId, joined, isRepeated = false } = this.#deps;
     const all = [...responses.values()];
     this.responses = all;
     // A peer without a database lists no members, which is no sign of a new cluster.
     const informed = all.filter(({ members }) => members.length > 0);
     if (informed.length === 0 && joined === undefined) return TOO_FEW_RESPONSES;
     const served = all.flatMap(({ members }) => members.filter(({ clientURLs }) => clientURLs.length > 0));
-    if (served.some(({ id }) => id === memberId)) return { kind: 'has-run' };
+    if (!isRepeated && served.some(({ id }) => id === memberId)) return { kind: 'has-run' };
     const hasBeenLed = all.some(({ progress }) => (progress?.logTerm ?? 0) > BOOTSTRAP_TERM);
     if (!hasBeenLed && served.length === 0 && joined === undefined) return { kind: 'new' };
     const lists = this.#voterLists(informed);
@@ -113,41 +114,32 @@ export class DataLossCheck {
     this.awaited = [...others.values()].filter(({ id }) => !responses.has(id));
     if (!lists.every((voters) => intersectsEveryQuorum(voters, ({ id }) => responses.has(id))))
       return TOO_FEW_RESPONSES;
-    return this.#awaitLogs(responses, lists, [...others.values()]);
+    // Only a leader could bring the voters up to a learner's log, and they may need this member to elect one.
+    const ofVoters = new Map([...responses].filter(([peer]) => others.has(peer)));
+    const ends = [...ofVoters].map(([id, response]) => sentEndOf(id, response));
+    if (joined === undefined) return this.#awaitLogs(responses, lists, ends);
+    // A silent voter may lead, and count an acknowledgement of entries that no responding peer has yet. While the others
+    // are a quorum, they can end this wait by electing one of themselves.
+    const isDispensable = lists.every((voters) => hasQuorum(voters, ({ id }) => counts(responses.get(id))));
+    if (isDispensable && ofVoters.size < others.size && !includesLeader(ofVoters)) return TOO_FEW_RESPONSES;
+    const { lastIndex, logTerm = 0 } = furthestOf(ends) ?? {};
+    return { kind: 'new', voteFloor: lastIndex === undefined ? undefined : { index: lastIndex, term: logTerm } };
   }
 
-  /** Decides whether enough of the `others` hold all that this member may have acknowledged. */
-  #awaitLogs(responses: Responses, lists: readonly (readonly Member[])[], others: readonly Member[]): Finding {
-    const { memberId, joined } = this.#deps;
-    // Only a leader could bring the voters up to a learner's log, and they may need this member to elect one.
-    const ofVoters = new Map([...responses].filter(([peer]) => others.some(({ id }) => id === peer)));
-    const isDispensable =
-      joined !== undefined && lists.every((voters) => hasQuorum(voters, ({ id }) => counts(responses.get(id))));
-    const isLed = includesLeader(ofVoters);
-    // A silent voter may lead, and count an acknowledgement of entries that no responding peer has yet.
-    if (isDispensable && ofVoters.size < others.length && !lists.every(isEven) && !isLed) {
-      this.#furthest = undefined;
-      return TOO_FEW_RESPONSES;
-    }
-    const ends = [...ofVoters].map(([id, response]) => sentEndOf(id, response));
+  /** Decides for an initial member whether enough voters hold all that it may have acknowledged. */
+  #awaitLogs(
+    responses: Responses,
+    lists: readonly (readonly Member[])[],
+    ends: readonly (LogEnd | undefined)[],
+  ): Finding {
     // The holder of that log may have lost it since. Choosing again is safe, because a restart would do the same.
     if (!ends.some((end) => isUpToDate(end, this.#furthest))) this.#furthest = undefined;
     this.#furthest ??= furthestOf(ends);
     const caughtUp = new Set(
       [...responses].filter(([, { progress }]) => isUpToDate(progress, this.#furthest)).map(([id]) => id),
     );
-    this.awaited = others.filter(({ id }) => !caughtUp.has(id));
-    // A voter with an older configuration has other quorums.
-    const hasMissedChange = isDispensable && !listSameVoters([...ofVoters.values()], memberId);
-    const isNew = lists.every(
-      (voters) => (isEven(voters) && !hasMissedChange) || hasQuorum(voters, ({ id }) => caughtUp.has(id)),
-    );
-    if (isNew) return { kind: 'new' };
-    // The peers catch up under a leader, whose election may need this member's abstention (two-voters.ts).
-    const blocksElection =
-      !isLed && [...ofVoters].every(([id, response]) => !caughtUp.has(id) || reports(response, 'shrinking'));
-    if (isDispensable && blocksElection) return { kind: 'has-run' };
-    return { kind: 'undecided', trusted: caughtUp };
+    const isNew = lists.every((voters) => isEven(voters) || hasQuorum(voters, ({ id }) => caughtUp.has(id)));
+    return isNew ? { kind: 'new' } : { kind: 'undecided', trusted: caughtUp };
   }
 
   /** Only the newest lists count: a voter that was removed would be waited for in vain. */
@@ -161,10 +153,10 @@ export class DataLossCheck {
   }
 }
 
-/** Whether every quorum of `voters` contains a voter that `matches`. */
+/** Whether every quorum of `voters` contains a voter that `matches`. False if no voters are known. */
 function intersectsEveryQuorum(voters: readonly Member[], matches: (voter: Member) => boolean): boolean {
   const quorum = Math.floor(voters.length / 2) + 1;
-  return voters.filter(matches).length > voters.length - quorum;
+  return voters.filter(matches).length > Math.max(0, voters.length - quorum);
 }
 
 function hasQuorum(voters: readonly Member[], matches: (voter: Member) => boolean): boolean {
@@ -173,18 +165,7 @@ function hasQuorum(voters: readonly Member[], matches: (voter: Member) => boolea
 
 /** Whether a peer has responded, and counts in quorums. */
 function counts(response: KnownMembers | undefined): boolean {
-  return response !== undefined && !reports(response, 'no-log');
-}
-
-/** Ignores `memberId`, whose addition a peer may not have applied yet, and peers that list no members. */
-function listSameVoters(responses: readonly KnownMembers[], memberId: bigint): boolean {
-  const lists = responses.map(({ members }) => votersAmong(members).flatMap(({ id }) => (id === memberId ? [] : id)));
-  const all = new Set(lists.flat());
-  return lists.every(({ length }) => length === 0 || length === all.size);
-}
-
-function reports({ progress }: KnownMembers, condition: PeerCondition): boolean {
-  return progress?.conditions?.includes(condition) === true;
+  return response !== undefined && response.progress?.conditions?.includes('no-log') !== true;
 }
 
 /** Two quorums of an even number of voters share two of them, so one remembers what this member has forgotten. */

@@ -22,6 +22,7 @@ import { PeerHashes } from './peer-hashes.ts';
 import type { HistoryGuard } from './history-guard.ts';
 import type { LeaseApi } from '../api/lease-api.ts';
 import type { StreamQueries } from './stream-queries.ts';
+import type { VoteFloorCheck } from './vote-floor-check.ts';
 import type { MemberProgress, PeerCondition, PeerHandler, PeerVersions } from './peer-transport.ts';
 
 /** How long isDowngradeEnabled() waits for a linearizable read. */
@@ -60,6 +61,7 @@ export interface PeerServiceDeps {
   readonly peerAdmission?: PeerAdmission | undefined;
   readonly streams: StreamQueries;
   readonly historyGuard: Pick<HistoryGuard, 'admits' | 'dialedBy'>;
+  readonly voteFloorCheck: Pick<VoteFloorCheck, 'dialedBy'>;
   readonly onNote: (note: ReceivedNote) => void;
   /** The lowest index at which this member accepts a requested state; undefined if it needs none. */
   readonly wantedIndexMin: () => number | undefined;
@@ -113,6 +115,7 @@ export class PeerService implements PeerHandler {
 
   reportUnknownPeer(id: bigint): void {
     this.#deps.historyGuard.dialedBy(id);
+    this.#deps.voteFloorCheck.dialedBy(id);
   }
 
   reportSnapshot(id: bigint, ok: boolean): void {

@@ -164,9 +164,9 @@ export interface PeerMembers {
 
 /**
  * Why a member is no source for a repair. `no-log`, `no-database`: it cannot promise that (status.ts).
- * `reconfiguring`: its log holds a membership change that it has not applied. `shrinking`: that change leaves two voters.
+ * `reconfiguring`: its log holds a membership change that it has not applied.
  */
-export const PEER_CONDITIONS = ['no-log', 'no-database', 'reconfiguring', 'shrinking'] as const;
+export const PEER_CONDITIONS = ['no-log', 'no-database', 'reconfiguring'] as const;
 export type PeerCondition = (typeof PEER_CONDITIONS)[number];
 
 export interface MemberProgress {

@@ -73,16 +73,20 @@ export const MARKERS: MarkerTable = {
 };
 
 const ROLLED_BACK = /^rolled back in term (\d+)(?:, from entry (\d+) of term (\d+))?$/;
+const VOTE_FLOOR = /^new voter, from entry (\d+) of term (\d+)$/;
 
 /** Every certain loss is written as a rollback, for which releases up to 0.4.0 ask the peers for the member's role. */
-function encodeRejoining({ isCertain, rollbackTerm = 0, discardedEnd }: RejoiningMark): string {
-  if (!isCertain) return 'new voter';
-  const from = discardedEnd === undefined ? '' : `, from entry ${discardedEnd.index} of term ${discardedEnd.term}`;
-  return `rolled back in term ${rollbackTerm}${from}`;
+function encodeRejoining({ isCertain, rollbackTerm = 0, discardedEnd, voteFloor }: RejoiningMark): string {
+  const end = isCertain ? discardedEnd : voteFloor;
+  const from = end === undefined ? '' : `, from entry ${end.index} of term ${end.term}`;
+  return isCertain ? `rolled back in term ${rollbackTerm}${from}` : `new voter${from}`;
 }
 
 /** Unknown text means a certain loss. Earlier releases stored a role or a voter count, which may be outdated. */
 function decodeRejoining(text: string): RejoiningMark {
+  const [, floorIndex, floorTerm] = VOTE_FLOOR.exec(text) ?? [];
+  if (floorIndex !== undefined)
+    return { isCertain: false, voteFloor: { index: Number(floorIndex), term: Number(floorTerm) } };
   const [, term = '0', endIndex, endTerm] = ROLLED_BACK.exec(text) ?? [];
   const discardedEnd = endIndex === undefined ? undefined : { index: Number(endIndex), term: Number(endTerm) };
   return { isCertain: !text.startsWith('new '), rollbackTerm: term === '0' ? undefined : Number(term), discardedEnd };

@@ -155,6 +155,38 @@ describe('a joining member that may have run before', () => {
     expect(member.raft.isCatchingUp).toBe(false);
   });
 
+  const withFloor = (voters = [1n, 2n, 3n]): Member =>
+    memberWithoutLog(confState(voters), { isCertain: false, voteFloor: { index: 3, term: 5 } });
+
+  test('votes only for a log that reaches its floor, which can fall but not rise', () => {
+    const member = withFloor();
+    const ask = (index: number): void => receive(member, MsgVote, { term: 6, index, logTerm: 5 });
+    ask(2);
+    member.raft.lowerVoteFloor({ index: 2, term: 5 });
+    member.raft.lowerVoteFloor({ index: 9, term: 5 });
+    ask(1);
+    ask(2);
+    expect(sent(member, MsgVoteResp).map(({ reject }) => reject)).toEqual([true, true, false]);
+  });
+
+  test('campaigns below its floor only as the sole voter', () => {
+    expect([withFloor().raft.campaign(), withFloor([3n]).raft.campaign()]).toEqual([false, true]);
+  });
+
+  test('ignores a leader from before its floor', () => {
+    const member = withFloor();
+    receive(member, MsgApp, { term: 4, entries: [entry(1, 4)] });
+    expect([sent(member), member.raft.lastIndex, member.raft.mayFollow(4)]).toEqual([[], 0, false]);
+  });
+
+  test('has caught up only once its log reaches the floor', () => {
+    const member = withFloor();
+    receive(member, MsgApp, { entries: [entry(1, 5), entry(2, 5)] });
+    expect(member.raft.isCatchingUp).toBe(true);
+    receive(member, MsgApp, { index: 2, logTerm: 5, entries: [entry(3, 5)] });
+    expect(member.raft.isCatchingUp).toBe(false);
+  });
+
   test('can become leader, which ends its rejoining state', () => {
     const cluster = new SmallCluster(3);
     cluster.members[2] = memberWithoutLog(confState([1n, 2n, 3n]), { isCertain: false });

@@ -17,6 +17,11 @@ function setUp(): { files: MemoryFileSystem; directory: DataDirectory } {
 test.each<[string, string, Markers]>([
   ['rejoining', 'rolled back in term 0', { rejoining: VOTER }],
   ['rejoining', 'new voter', { rejoining: { ...VOTER, isCertain: false } }],
+  [
+    'rejoining',
+    'new voter, from entry 9 of term 6',
+    { rejoining: { isCertain: false, voteFloor: { index: 9, term: 6 } } },
+  ],
   ['rejoining', 'rolled back in term 7', { rejoining: { ...VOTER, rollbackTerm: 7 } }],
   [
     'rejoining',

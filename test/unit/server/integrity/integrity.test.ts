@@ -15,7 +15,7 @@ function integrityIn(conditions: Condition[], more: object = {}): Integrity {
       cluster: { member: () => ({}) },
       transport: { activeSince: () => undefined },
     },
-    raft: { hasUnappliedChange: false, isShrinkingToTwo: false, neverLead: () => {} },
+    raft: { hasUnappliedChange: false, neverLead: () => {} },
     status: () => statusWith(...conditions),
     agreement: { differing: [] },
     awaitState: () => undefined,

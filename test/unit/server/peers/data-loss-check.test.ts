@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { DataLossCheck } from '#server/peers/data-loss-check.ts';
 import { NO_PEERS } from '#server/peers/no-peers.ts';
-import type { PeerCondition, PeerMembers } from '#server/peers/peer-transport.ts';
+import type { PeerMembers } from '#server/peers/peer-transport.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 const SELF = 9n;
@@ -53,16 +53,13 @@ test.each([
   expect(await poll()).toMatchObject({ kind });
 });
 
-test('a joining member waits until the entries that the leader had sent are durable, but not for later ones', async () => {
+test('the vote floor includes the entries that the leader has sent but not synced', async () => {
   const list = listOf([1n, 2n]);
-  let lastIndex = 40;
   const poll = joining(list, (id) => {
-    const leadership = { term: 2, leader: 1n, appendedIndex: id === 1n ? lastIndex + 1 : lastIndex };
-    return Promise.resolve({ ...list, progress: { lastIndex, logTerm: 2, appliedIndex: 40, leadership } });
+    const leadership = { term: 2, leader: 1n, appendedIndex: id === 1n ? 41 : 40 };
+    return Promise.resolve({ ...list, progress: { lastIndex: 40, logTerm: 2, appliedIndex: 40, leadership } });
   });
-  expect(await poll()).toEqual(UNDECIDED);
-  lastIndex++;
-  expect(await poll()).toEqual({ kind: 'new' });
+  expect(await poll()).toEqual({ kind: 'new', voteFloor: { index: 41, term: 2 } });
 });
 
 test('a response from another cluster at the same URL leaves the check undecided', async () => {
@@ -95,54 +92,25 @@ test('the data-loss check stays undecided if the only responding peer has a log 
   expect(await check.poll(new Map([1n, 2n].map((id) => [id, [`${id}`]])))).toEqual(UNDECIDED);
 });
 
-test('a joining member trusts only the peer with the longest log, and switches to another when that peer loses its entries', async () => {
+test('an initial member trusts only the peer with the longest log, and switches to another when that peer loses its entries', () => {
   const list = listOf([1n, 2n]);
   const lastIndexes = new Map([
     [1n, 40],
     [2n, 30],
   ]);
-  const poll = joining(list, (id) =>
-    Promise.resolve({ ...list, progress: { lastIndex: lastIndexes.get(id), logTerm: 2, appliedIndex: 20 } }),
-  );
-  expect(await poll()).toEqual({ kind: 'undecided', trusted: new Set([1n]) });
+  const check = new DataLossCheck({ memberId: SELF, calls: NO_PEERS.calls(undefined), clock: new ManualClock() });
+  const responseOf = (lastIndex: number) => ({ ...list, progress: { lastIndex, logTerm: 2, appliedIndex: 20 } });
+  const poll = () => check.conclude(new Map([...lastIndexes].map(([id, lastIndex]) => [id, responseOf(lastIndex)])));
+  expect(poll()).toEqual({ kind: 'undecided', trusted: new Set([1n]) });
   lastIndexes.set(1n, 20);
-  expect(await poll()).toEqual({ kind: 'undecided', trusted: new Set([2n]) });
+  expect(poll()).toEqual({ kind: 'undecided', trusted: new Set([2n]) });
 });
 
-test("a joining member concludes that it is new if the voters' logs are equal, even if a learner's log is longer", async () => {
+test("the vote floor ignores a learner's longer log", async () => {
   const all = listOf([1n, 2n, 3n]);
   const list = { ...all, members: all.members.map((member) => ({ ...member, isLearner: member.id === 3n })) };
   const poll = joining(list, (id) =>
     Promise.resolve({ ...list, progress: { lastIndex: id === 3n ? 40 : 30, logTerm: 2, appliedIndex: 20 } }),
   );
-  expect(await poll()).toEqual({ kind: 'new' });
-});
-
-function lagging(current: readonly bigint[], removed: readonly bigint[], leader: bigint, conditions = {}) {
-  const responseOf = (id: bigint): PeerMembers => {
-    const lastIndex = id === 1n ? 30 : 40;
-    const leadership = { term: 2, leader, appendedIndex: lastIndex };
-    const reported = (conditions as Record<string, PeerCondition[]>)[`${id}`];
-    const progress = { lastIndex, logTerm: 2, appliedIndex: lastIndex - 10, leadership, conditions: reported };
-    return { ...listOf(id === 1n ? [...current, ...removed] : current), progress };
-  };
-  return joining(listOf(current), (id) => Promise.resolve(responseOf(id)))();
-}
-
-test.each([
-  ['waits', 0n, {}, 'undecided'],
-  ['waits if a pending change removes no voter', 0n, { 2: ['reconfiguring'] }, 'undecided'],
-  ['waits if only that voter has a removal pending', 0n, { 1: ['shrinking'] }, 'undecided'],
-  ['waits if the leader has a removal pending', 2n, { 2: ['shrinking'] }, 'undecided'],
-  ['rejoins if the only possible leader has a removal pending', 0n, { 2: ['shrinking'] }, 'has-run'],
-])('beside a lagging voter, a third voter %s', async (_, leader, conditions, kind) => {
-  expect(await lagging([1n, 2n], [], leader, conditions)).toMatchObject({ kind });
-});
-
-test.each([
-  ['counts at once', [], {}, 'new'],
-  ['waits if that voter has missed a removal', [4n], {}, 'undecided'],
-  ['counts if the others are no quorum', [4n], { 1: ['no-log'] }, 'new'],
-])('beside a lagging voter, a fourth voter %s', async (_, removed, conditions, kind) => {
-  expect(await lagging([1n, 2n, 3n], removed, 0n, conditions)).toMatchObject({ kind });
+  expect(await poll()).toEqual({ kind: 'new', voteFloor: { index: 30, term: 2 } });
 });
