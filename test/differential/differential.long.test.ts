@@ -57,7 +57,7 @@ describe.skipIf(lacks(ETCD))('the same random operations', () => {
   });
 
   for (const file of readdirSync(REGRESSIONS).filter((name) => name.endsWith('.json'))) {
-    it(`give the same results on etcd and quorate in the stored regression ${file}`, { timeout: 60_000 }, async () => {
+    it(`give the same results on etcd and quorate in the stored regression ${file}`, async () => {
       const { operations } = JSON.parse(readFileSync(join(REGRESSIONS, file), 'utf8')) as { operations: Operation[] };
       expect(operations.length).toBeGreaterThan(0);
       expect((await replay(['etcd', 'quorate'], operations))?.error.message).toBeUndefined();

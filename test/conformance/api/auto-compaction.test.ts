@@ -4,7 +4,7 @@ import { describeTargets } from '../../support/target.ts';
 describeTargets(
   'auto compaction',
   (target) => {
-    it('in periodic mode compacts revisions older than the retention period', { timeout: 20_000 }, async () => {
+    it('in periodic mode compacts revisions older than the retention period', async () => {
       const { client } = target();
       const old = (await client.put({ key: 'k', value: '0' })).header.revision;
       const compacted = async (): Promise<boolean> => {

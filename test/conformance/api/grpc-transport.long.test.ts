@@ -1,7 +1,7 @@
 /** Hand-built gRPC requests that a client library never sends or exposes, and the server's responses to them. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { HpackDecoder } from '#adapters/rpc/h2/hpack-decoder.ts';
 import { until } from '../../support/until.ts';
 import { describeTargets, type TargetGetter } from '../../support/target.ts';
@@ -17,8 +17,6 @@ import {
   message,
   T,
 } from '../rpc-transport/frame-client.ts';
-
-vi.setConfig({ testTimeout: 60_000 });
 
 const RANGE = '/etcdserverpb.KV/Range';
 const WATCH = '/etcdserverpb.Watch/Watch';

@@ -16,7 +16,7 @@ describeTargets('HTTP endpoints', (target) => {
     const versions = { etcdserver: target().version, etcdcluster: minor };
     // etcd sets its storage version in the background, some seconds after it begins to serve.
     await expect
-      .poll(async (): Promise<unknown> => JSON.parse((await get('/version')).body), { timeout: 20_000 })
+      .poll(async (): Promise<unknown> => JSON.parse((await get('/version')).body))
       .toEqual(target().atLeast('3.6') ? { ...versions, storage: minor } : versions);
     expect((await get('/version', 'POST')).status).toBe(405);
   });

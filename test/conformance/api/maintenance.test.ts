@@ -47,9 +47,7 @@ describeTargets('maintenance', (target) => {
     expect(status.errors).toEqual([]);
     if (!target().atLeast('3.6')) return;
     // etcd sets its storage version in the background.
-    await expect
-      .poll(async () => (await target().client.status()).storageVersion, { timeout: 20_000 })
-      .toMatch(/^3\.\d+\.0$/);
+    await expect.poll(async () => (await target().client.status()).storageVersion).toMatch(/^3\.\d+\.0$/);
     expect(status.dbSizeQuota).toBe(2_147_483_648n);
     expect(status.downgradeInfo).toEqual({ enabled: false, targetVersion: '' });
   });

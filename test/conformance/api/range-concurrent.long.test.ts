@@ -11,7 +11,7 @@ const LISTS = 12;
 const VALUE = 'x'.repeat(300);
 
 describeTargets('a large range that many clients read concurrently', (target) => {
-  it('returns to each client all keys and every write that preceded its request', { timeout: 60_000 }, async () => {
+  it('returns to each client all keys and every write that preceded its request', async () => {
     const { client } = target();
     const prefix = target().prefix();
     const counter = `${prefix}counter`;

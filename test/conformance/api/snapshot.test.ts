@@ -10,8 +10,7 @@ describeTargets('snapshot', (target) => {
     const value = 'x'.repeat(10_000);
     for (let i = 0; i < 50; i++) await client.put({ key: `k${i}`, value });
     // A new cluster sets its version shortly after it starts serving.
-    if (target().atLeast('3.6'))
-      await expect.poll(async () => (await client.status()).storageVersion, { timeout: 20_000 }).not.toBe('');
+    if (target().atLeast('3.6')) await expect.poll(async () => (await client.status()).storageVersion).not.toBe('');
     const messages = await client.snapshot().drain();
     const last = messages.at(-1);
     const parts = messages.slice(0, -1);

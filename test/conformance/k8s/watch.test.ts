@@ -64,67 +64,63 @@ describeTargets(
       stream.cancel();
     });
 
-    it(
-      'keep a watch cache consistent through progress requests every 100 ms during concurrent writes',
-      { timeout: 20_000 },
-      async () => {
-        const prefix = newPrefix();
-        const { revision } = await store().list(prefix, 1);
-        const stream = await store().watch(prefix, revision);
-        /** The watch cache: the state built from the events so far. */
-        const cache = new Map<string, string>();
-        let fresh = revision;
-        let events = 0;
-        let done = false;
-        const asking = setInterval(() => stream.send({ progress_request: {} }), PROGRESS_REQUEST_EVERY_MS);
-        const follow = (async () => {
-          while (!done || events < WRITERS * WRITES) {
-            const response = await stream.next().catch((error: unknown) => {
-              throw new Error(`the watch stalled after ${events} events`, { cause: error });
-            });
-            expect(response.canceled).toBe(false);
-            if (isProgressNotify(response)) {
-              expect(response.header.revision).toBeGreaterThanOrEqual(fresh);
-              fresh = response.header.revision;
-              continue;
-            }
-            for (const event of response.events) {
-              expectUsable(event);
-              // An event at or below a revision already reported as progress would cause stale reads.
-              expect(event.kv.mod_revision).toBeGreaterThan(fresh);
-              if (event.type === 'PUT') cache.set(text(event.kv.key), text(event.kv.value));
-              else cache.delete(text(event.kv.key));
-              events++;
-            }
-            if (response.events.length > 0) fresh = response.header.revision;
+    it('keep a watch cache consistent through progress requests every 100 ms during concurrent writes', async () => {
+      const prefix = newPrefix();
+      const { revision } = await store().list(prefix, 1);
+      const stream = await store().watch(prefix, revision);
+      /** The watch cache: the state built from the events so far. */
+      const cache = new Map<string, string>();
+      let fresh = revision;
+      let events = 0;
+      let done = false;
+      const asking = setInterval(() => stream.send({ progress_request: {} }), PROGRESS_REQUEST_EVERY_MS);
+      const follow = (async () => {
+        while (!done || events < WRITERS * WRITES) {
+          const response = await stream.next().catch((error: unknown) => {
+            throw new Error(`the watch stalled after ${events} events`, { cause: error });
+          });
+          expect(response.canceled).toBe(false);
+          if (isProgressNotify(response)) {
+            expect(response.header.revision).toBeGreaterThanOrEqual(fresh);
+            fresh = response.header.revision;
+            continue;
           }
-        })();
-        const writers = Array.from({ length: WRITERS }, async (_, w) => {
-          for (let i = 0; i < WRITES; i++) {
-            const key = `${prefix}w${w}-${i % 4}`;
-            const { kv } = await store().get(key);
-            if (!kv) await store().create(key, `${i}`);
-            else if (i % 9 === 0) await store().delete(key, kv.mod_revision);
-            else await store().update(key, kv.mod_revision, `${i}`);
-            if (i % 10 === 0) await new Promise((resolve) => setTimeout(resolve, 30));
+          for (const event of response.events) {
+            expectUsable(event);
+            // An event at or below a revision already reported as progress would cause stale reads.
+            expect(event.kv.mod_revision).toBeGreaterThan(fresh);
+            if (event.type === 'PUT') cache.set(text(event.kv.key), text(event.kv.value));
+            else cache.delete(text(event.kv.key));
+            events++;
           }
-        });
-        await Promise.all(writers);
-        done = true;
-        // A consistent read from the cache: get the store's latest revision, then wait until the cache reaches it.
-        const list = await store().list(prefix, 10_000);
-        await follow;
-        while (fresh < list.revision) {
-          const response = await stream.next();
-          if (isProgressNotify(response)) fresh = response.header.revision;
+          if (response.events.length > 0) fresh = response.header.revision;
         }
-        clearInterval(asking);
-        expect(Object.fromEntries(cache)).toEqual(
-          Object.fromEntries(list.kvs.map((kv) => [text(kv.key), text(kv.value)])),
-        );
-        stream.cancel();
-      },
-    );
+      })();
+      const writers = Array.from({ length: WRITERS }, async (_, w) => {
+        for (let i = 0; i < WRITES; i++) {
+          const key = `${prefix}w${w}-${i % 4}`;
+          const { kv } = await store().get(key);
+          if (!kv) await store().create(key, `${i}`);
+          else if (i % 9 === 0) await store().delete(key, kv.mod_revision);
+          else await store().update(key, kv.mod_revision, `${i}`);
+          if (i % 10 === 0) await new Promise((resolve) => setTimeout(resolve, 30));
+        }
+      });
+      await Promise.all(writers);
+      done = true;
+      // A consistent read from the cache: get the store's latest revision, then wait until the cache reaches it.
+      const list = await store().list(prefix, 10_000);
+      await follow;
+      while (fresh < list.revision) {
+        const response = await stream.next();
+        if (isProgressNotify(response)) fresh = response.header.revision;
+      }
+      clearInterval(asking);
+      expect(Object.fromEntries(cache)).toEqual(
+        Object.fromEntries(list.kvs.map((kv) => [text(kv.key), text(kv.value)])),
+      );
+      stream.cancel();
+    });
 
     it('300 watches on 100 connections all receive an event', async () => {
       const clients = Array.from({ length: 100 }, () => new RawClient(target().server.endpoint));

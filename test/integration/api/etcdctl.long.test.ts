@@ -260,7 +260,7 @@ describe.skipIf(lacks(ETCD))('etcdctl', () => {
     }
   });
 
-  it('downgrade validate, enable and cancel work against both servers', { timeout: 60_000 }, async (context) => {
+  it('downgrade validate, enable and cancel work against both servers', async (context) => {
     if (!etcdIsAtLeast('3.6')) {
       const text = 'etcdctl has it since 3.6';
       context.skip(text);
@@ -281,7 +281,7 @@ describe.skipIf(lacks(ETCD))('etcdctl', () => {
     }
   });
 
-  it('snapshot save writes a valid snapshot file', { timeout: 60_000 }, async () => {
+  it('snapshot save writes a valid snapshot file', async () => {
     for (const { endpoint, target } of sessions) {
       const file = join(folder, `${target.kind}.db`);
       await target.client.put({ key: 'saved', value: 'x' });
@@ -333,30 +333,26 @@ describe.skipIf(lacks(ETCD))('etcdctl', () => {
     await observer.stop();
   });
 
-  it(
-    'make-mirror, in both directions, copies existing keys and live changes between etcd and quorate',
-    { timeout: 60_000 },
-    async () => {
-      const [one] = sessions;
-      const other = sessions[1] ?? one;
-      if (!one || !other) throw new Error('no target');
-      for (const [from, to, name] of [
-        [one, other, 'forth'],
-        [other, one, 'back'],
-      ] as const) {
-        for (const key of ['a', 'b', 'c']) await etcdctl(from.endpoint, ['put', `${name}/${key}`, `before ${key}`]);
-        const args = ['make-mirror', '--prefix', `${name}/`, '--dest-prefix', `mirror-${name}/`, to.endpoint];
-        const mirror = new RunningTool(from.endpoint, args, { timeoutMs: 50_000 });
-        const arrived = async (): Promise<string> =>
-          (await etcdctl(to.endpoint, ['get', `mirror-${name}/`, '--prefix', '--print-value-only'])).stdout;
-        await expect.poll(arrived).toBe('before a\nbefore b\nbefore c\n');
-        await etcdctl(from.endpoint, ['put', `${name}/d`, 'live']);
-        await etcdctl(from.endpoint, ['del', `${name}/a`]);
-        await expect.poll(arrived).toBe('before b\nbefore c\nlive\n');
-        await mirror.stop();
-      }
-    },
-  );
+  it('make-mirror, in both directions, copies existing keys and live changes between etcd and quorate', async () => {
+    const [one] = sessions;
+    const other = sessions[1] ?? one;
+    if (!one || !other) throw new Error('no target');
+    for (const [from, to, name] of [
+      [one, other, 'forth'],
+      [other, one, 'back'],
+    ] as const) {
+      for (const key of ['a', 'b', 'c']) await etcdctl(from.endpoint, ['put', `${name}/${key}`, `before ${key}`]);
+      const args = ['make-mirror', '--prefix', `${name}/`, '--dest-prefix', `mirror-${name}/`, to.endpoint];
+      const mirror = new RunningTool(from.endpoint, args, { timeoutMs: 50_000 });
+      const arrived = async (): Promise<string> =>
+        (await etcdctl(to.endpoint, ['get', `mirror-${name}/`, '--prefix', '--print-value-only'])).stdout;
+      await expect.poll(arrived).toBe('before a\nbefore b\nbefore c\n');
+      await etcdctl(from.endpoint, ['put', `${name}/d`, 'live']);
+      await etcdctl(from.endpoint, ['del', `${name}/a`]);
+      await expect.poll(arrived).toBe('before b\nbefore c\nlive\n');
+      await mirror.stop();
+    }
+  });
 
   same(
     'users, roles and authentication',

@@ -144,7 +144,7 @@ test('a snapshot streams without a temporary file during writes, compaction and 
     expect(hadFile).toBe(false);
   }
   expect(errors).toEqual([]);
-}, 60_000);
+});
 
 const COSTS = {
   'the database grows': async () => {

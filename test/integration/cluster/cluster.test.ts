@@ -123,7 +123,7 @@ describe('a cluster of three members', () => {
     const leader = await cluster.leader();
     const survivors = await cluster.followers();
     const writer = new Writer('load/', () => survivors.map(({ client }) => client)).start();
-    await expect.poll(() => writer.acknowledged.length, { timeout: 20_000 }).toBeGreaterThan(50);
+    await expect.poll(() => writer.acknowledged.length).toBeGreaterThan(50);
     const before = writer.acknowledged.length;
     await leader.server.kill();
     expect(survivors).toContain(await cluster.leader());

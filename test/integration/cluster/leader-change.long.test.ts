@@ -21,7 +21,7 @@ describe('no client request through a follower fails when', () => {
     ['quorate', 'SIGTERM'],
     ['etcd', 'SIGSTOP'],
     ['etcd', 'SIGTERM'],
-  ] as const)('the %s leader receives %s', { timeout: 60_000 }, async ([kind, signal], { skip }) => {
+  ] as const)('the %s leader receives %s', async ([kind, signal], { skip }) => {
     skip(kind === 'etcd' && lacks(ETCD));
     const cluster = await TestCluster.start([kind, 'quorate', 'quorate']);
     onTestFinished(() => cluster.stop());

@@ -34,33 +34,29 @@ describe.skipIf(lacks(ETCD))('the compatibility tables match quorate and etcd', 
   });
   afterAll(() => Promise.all(servers.map(({ server }) => server.stop())));
 
-  it.for(['client', 'metrics', 'peer'] as const)(
-    'HTTP paths on %s URLs respond as listed',
-    { timeout: 60_000 },
-    async (on) => {
-      const probes = HTTP_PATHS.filter(({ listener }) => listener === on);
-      const found = await Promise.all(
-        probes.map(async (probe) => {
-          const [etcd, own] = await Promise.all(servers.map((server) => statusOf(server, probe)));
-          return { probe: `${probe.method} ${probe.path}`, etcd, own };
-        }),
-      );
-      const expected = probes.map(({ method, path, status, own = status }) => ({
-        probe: `${method} ${path}`,
-        etcd: etcdStatus(status),
-        own,
-      }));
-      expect(found.filter(({ probe }) => !isProfile(probe))).toEqual(expected.filter(({ probe }) => !isProfile(probe)));
-      // One at a time.
-      for (const probe of probes.filter(({ path }) => isProfile(path))) {
-        expect([probe.path, ...(await Promise.all(servers.map((server) => statusOf(server, probe))))]).toEqual([
-          probe.path,
-          etcdStatus(probe.status),
-          probe.own ?? probe.status,
-        ]);
-      }
-    },
-  );
+  it.for(['client', 'metrics', 'peer'] as const)('HTTP paths on %s URLs respond as listed', async (on) => {
+    const probes = HTTP_PATHS.filter(({ listener }) => listener === on);
+    const found = await Promise.all(
+      probes.map(async (probe) => {
+        const [etcd, own] = await Promise.all(servers.map((server) => statusOf(server, probe)));
+        return { probe: `${probe.method} ${probe.path}`, etcd, own };
+      }),
+    );
+    const expected = probes.map(({ method, path, status, own = status }) => ({
+      probe: `${method} ${path}`,
+      etcd: etcdStatus(status),
+      own,
+    }));
+    expect(found.filter(({ probe }) => !isProfile(probe))).toEqual(expected.filter(({ probe }) => !isProfile(probe)));
+    // One at a time.
+    for (const probe of probes.filter(({ path }) => isProfile(path))) {
+      expect([probe.path, ...(await Promise.all(servers.map((server) => statusOf(server, probe))))]).toEqual([
+        probe.path,
+        etcdStatus(probe.status),
+        probe.own ?? probe.status,
+      ]);
+    }
+  });
 
   it('quorate serves the listed RPCs, and etcd has no others', async () => {
     const [etcd, quorate] = await Promise.all(servers.map(({ server }) => methods(server)));

@@ -137,7 +137,7 @@ describe("etcd's alerts and dashboard", () => {
       }
     });
 
-    it('the peer round-trip metrics change as members probe each other', { timeout: 60_000 }, async () => {
+    it('the peer round-trip metrics change as members probe each other', async () => {
       const [member] = cluster.members;
       if (member === undefined) throw new Error('no member');
       await track('probes', [member], () =>

@@ -164,7 +164,7 @@ test('snapshot save over TLS to an IP address prints no warning, and fails if th
   const { clientUrl } = await start([`--cert-file=${certFile}`, `--key-file=${keyFile}`]);
   expect(save(clientUrl).status).toBe(1);
   expect(save(clientUrl.replace('127.0.0.1', 'localhost'))).toMatchObject({ status: 0, stderr: '' });
-}, 60_000);
+});
 
 test('snapshot save works with --cacert, --cert and --key, and fails without them', async () => {
   const { clientUrl, endpoint } = await start([`--trusted-ca-file=${authority.caFile}`, '--client-cert-auth']);

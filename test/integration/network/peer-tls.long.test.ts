@@ -159,4 +159,4 @@ test('an initial member whose peer certificate is valid only for server use stil
   } finally {
     await cluster.stop();
   }
-}, 60_000);
+});

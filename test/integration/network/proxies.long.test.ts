@@ -44,11 +44,11 @@ describe.skipIf(lacks(ETCD))('with quorate as the backend', () => {
     return (await etcdctl(server.endpoint, ['get', key, '--print-value-only'])).stdout;
   }
 
-  it("etcd's gateway forwards puts, gets, watches and lease calls", { timeout: 60_000 }, async () => {
+  it("etcd's gateway forwards puts, gets, watches and lease calls", async () => {
     expect(await use(await start('gateway'), 'gateway')).toBe('through a proxy\n');
   });
 
-  it("etcd's grpc-proxy forwards puts, gets, watches and lease calls", { timeout: 60_000 }, async () => {
+  it("etcd's grpc-proxy forwards puts, gets, watches and lease calls", async () => {
     expect(await use(await start('grpc-proxy'), 'grpc-proxy')).toBe('through a proxy\n');
   });
 });

@@ -15,7 +15,7 @@ import { until } from '../../support/until.ts';
 
 const commands = targetKinds().map((kind) => (kind === 'etcd' ? etcdCommand() : quorateCommand()));
 
-describe.each(commands)('the only running member of three [$kind]', { timeout: 60_000 }, (command) => {
+describe.each(commands)('the only running member of three [$kind]', (command) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'probes-'));
   let server: ServerProcess;
   let starting: Promise<void>;

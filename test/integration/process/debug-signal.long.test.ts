@@ -91,7 +91,7 @@ async function expectSignalIgnored(run: Run): Promise<void> {
   expect(processTree(pid)).toEqual(before);
 }
 
-describe.skipIf(lacks(CHILD_LIST))('SIGUSR1', { timeout: 60_000 }, () => {
+describe.skipIf(lacks(CHILD_LIST))('SIGUSR1', () => {
   test.each<[string, () => string[]]>([
     ['the shell launcher', () => [bundle().replace(/mjs$/, 'bin')]],
     ["the bundle's first line, as in the image", () => [bundle()]],

@@ -224,7 +224,7 @@ describe('a start leaves no timer, thread, socket, file or lock', { timeout: 120
   });
 });
 
-describe('the record of abnormal exits', { timeout: 60_000 }, () => {
+describe('the record of abnormal exits', () => {
   test('survives a failed start, and only a stop erases it', async () => {
     const { ports, run, runMark } = await makeMember();
     await (await run()).stop();

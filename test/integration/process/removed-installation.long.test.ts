@@ -31,54 +31,46 @@ function install(): { readonly dir: string; readonly installed: string; readonly
   return { dir, installed, command };
 }
 
-test(
-  'passwords, large ranges, WebSockets and defragmentation work when first used after the installed files are removed',
-  { timeout: 60_000 },
-  async () => {
-    const { installed, command } = install();
-    const server = await startQuorate({ flags: ['--reader-threads=1'] }, command);
-    onTestFinished(() => server.stop());
-    rmSync(installed, { recursive: true });
+test('passwords, large ranges, WebSockets and defragmentation work when first used after the installed files are removed', async () => {
+  const { installed, command } = install();
+  const server = await startQuorate({ flags: ['--reader-threads=1'] }, command);
+  onTestFinished(() => server.stop());
+  rmSync(installed, { recursive: true });
 
-    const url = server.clientUrl;
-    await addUser(url);
-    await putManyKeys(url);
-    await call(url, 'maintenance/defragment');
-    await readManyKeys(url);
-    const socket = new WebSocket(`ws://${server.endpoint}/v3/watch`);
-    await once(socket, 'open');
-    socket.send(JSON.stringify({ create_request: { key: btoa('k') } }));
-    expect(String(await once(socket, 'message'))).toContain('"created":true');
-    socket.terminate();
-    expect(server.logTail()).not.toContain('no thread can read');
-  },
-);
+  const url = server.clientUrl;
+  await addUser(url);
+  await putManyKeys(url);
+  await call(url, 'maintenance/defragment');
+  await readManyKeys(url);
+  const socket = new WebSocket(`ws://${server.endpoint}/v3/watch`);
+  await once(socket, 'open');
+  socket.send(JSON.stringify({ create_request: { key: btoa('k') } }));
+  expect(String(await once(socket, 'message'))).toContain('"created":true');
+  socket.terminate();
+  expect(server.logTail()).not.toContain('no thread can read');
+});
 
-test(
-  'a member writes its first backup snapshot although its installed files were removed during startup',
-  { timeout: 60_000 },
-  async () => {
-    const { dir, installed, command } = install();
-    const [client, peer] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
-    const child = spawn(command.file, [
-      ...command.args,
-      `--data-dir=${join(dir, 'data')}`,
-      `--listen-client-urls=${client}`,
-      `--advertise-client-urls=${client}`,
-      `--listen-peer-urls=${peer}`,
-      `--initial-advertise-peer-urls=${peer}`,
-      `--initial-cluster=default=${peer}`,
-      `--backup-to=${pathToFileURL(join(dir, 'backup')).href}`,
-    ]);
-    const exited = once(child, 'exit');
-    onTestFinished(async () => {
-      child.kill('SIGKILL');
-      await exited;
-    });
-    let log = '';
-    child.stderr.on('data', (chunk: Buffer) => (log += chunk.toString()));
-    // Remove the files at the first log line, before the server has opened its data.
-    child.stderr.once('data', () => rmSync(installed, { recursive: true }));
-    await expect.poll(() => log, { timeout: 30_000 }).toContain('wrote a snapshot into the backup');
-  },
-);
+test('a member writes its first backup snapshot although its installed files were removed during startup', async () => {
+  const { dir, installed, command } = install();
+  const [client, peer] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+  const child = spawn(command.file, [
+    ...command.args,
+    `--data-dir=${join(dir, 'data')}`,
+    `--listen-client-urls=${client}`,
+    `--advertise-client-urls=${client}`,
+    `--listen-peer-urls=${peer}`,
+    `--initial-advertise-peer-urls=${peer}`,
+    `--initial-cluster=default=${peer}`,
+    `--backup-to=${pathToFileURL(join(dir, 'backup')).href}`,
+  ]);
+  const exited = once(child, 'exit');
+  onTestFinished(async () => {
+    child.kill('SIGKILL');
+    await exited;
+  });
+  let log = '';
+  child.stderr.on('data', (chunk: Buffer) => (log += chunk.toString()));
+  // Remove the files at the first log line, before the server has opened its data.
+  child.stderr.once('data', () => rmSync(installed, { recursive: true }));
+  await expect.poll(() => log, { timeout: 30_000 }).toContain('wrote a snapshot into the backup');
+});

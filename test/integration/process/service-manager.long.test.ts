@@ -42,7 +42,7 @@ async function start(address: string): Promise<ServerProcess> {
   return server;
 }
 
-test.skipIf(lacksAddOn)('systemd receives READY=1 at each start', { timeout: 60_000 }, async () => {
+test.skipIf(lacksAddOn)('systemd receives READY=1 at each start', async () => {
   const running = await start(join(dir, 'notify'));
   await expect.poll(() => notifications).toEqual(['READY=1']);
   await running.kill();
@@ -50,18 +50,13 @@ test.skipIf(lacksAddOn)('systemd receives READY=1 at each start', { timeout: 60_
   await expect.poll(() => notifications).toEqual(['READY=1', 'READY=1']);
 });
 
-test.skipIf(lacksAddOn)(
-  'NOTIFY_SOCKET may be a path relative to the working directory',
-  { timeout: 60_000 },
-  async () => {
-    await start(relative(process.cwd(), join(dir, 'notify')));
-    await expect.poll(() => notifications).toEqual(['READY=1']);
-  },
-);
+test.skipIf(lacksAddOn)('NOTIFY_SOCKET may be a path relative to the working directory', async () => {
+  await start(relative(process.cwd(), join(dir, 'notify')));
+  await expect.poll(() => notifications).toEqual(['READY=1']);
+});
 
 test.skipIf(lacksAddOn).each(['/nowhere/notify', '@quorate-nobody'])(
   'a server that cannot reach the notify socket %s logs that and keeps running',
-  { timeout: 60_000 },
   async (address) => {
     const running = await start(address);
     await expect.poll(() => running.logTail()).toContain('cannot tell the service manager');

@@ -80,7 +80,7 @@ function makeHangingObject(backup: string, name: ObjectName): void {
 }
 
 describe('a signal makes a member exit promptly with code 0', () => {
-  test.each(SIGNALS)('%s, just as the member becomes ready', { timeout: 60_000 }, async (signal) => {
+  test.each(SIGNALS)('%s, just as the member becomes ready', async (signal) => {
     const run = await start(`serving-${signal}`, false);
     await expect.poll(() => run.log, { timeout: 30_000, interval: 1 }).toContain('ready to serve client requests');
     const { code, tookMs } = await ends(run, signal);
@@ -88,7 +88,7 @@ describe('a signal makes a member exit promptly with code 0', () => {
     expect(tookMs).toBeLessThan(END_MS_MAX);
   });
 
-  test.each(SIGNALS)('%s, while the member waits for its peers at startup', { timeout: 60_000 }, async (signal) => {
+  test.each(SIGNALS)('%s, while the member waits for its peers at startup', async (signal) => {
     const run = await start(`waiting-${signal}`, true);
     await expect.poll(() => run.log, { timeout: 20_000, interval: 5 }).toContain('became pre-candidate');
     const { code, tookMs } = await ends(run, signal);
@@ -96,7 +96,7 @@ describe('a signal makes a member exit promptly with code 0', () => {
     expect(tookMs).toBeLessThan(END_MS_MAX);
   });
 
-  test('while it waits at startup for a backup destination that hangs', { timeout: 60_000 }, async () => {
+  test('while it waits at startup for a backup destination that hangs', async () => {
     const backup = join(dir, 'silent-backup');
     const generation = { number: 1, tag: '0badcafe', key: 'plain' };
     const end = { index: 9, term: 1, revision: 9, timeMs: 1, mark: undefined };
@@ -109,7 +109,7 @@ describe('a signal makes a member exit promptly with code 0', () => {
     expect(tookMs).toBeLessThan(END_MS_MAX);
   });
 
-  test('after its backup destination has stopped responding', { timeout: 60_000 }, async () => {
+  test('after its backup destination has stopped responding', async () => {
     const backup = join(dir, 'backup');
     const url = pathToFileURL(backup).href;
     const flags = [`--backup-to=${url}`, '--backup-interval=100ms'];
@@ -140,7 +140,7 @@ describe('a signal makes a member exit promptly with code 0', () => {
 test.each([
   ['nohup', 'SIGTERM'],
   ['env', 'SIGHUP'],
-])('started by %s and sent SIGHUP, the command stops only for %s', { timeout: 60_000 }, async (file, signal) => {
+])('started by %s and sent SIGHUP, the command stops only for %s', async (file, signal) => {
   const repo = join(import.meta.dirname, '../../..');
   const path = `PATH=${dirname(process.execPath)}:${process.env['PATH']}`;
   const run = await start(file, false, [], { file, args: ['env', path, join(repo, 'dist', 'quorate.bin')] });

@@ -28,7 +28,7 @@ function limit({ pid }: ServerProcess, freeMib: number): void {
   execFileSync('prlimit', [`--pid=${pid}`, `--as=${usedKb * 1024 + freeMib * MIB}:`]);
 }
 
-describe.skipIf(lacks(program('prlimit')))('with a low address space limit (ulimit -v)', { timeout: 60_000 }, () => {
+describe.skipIf(lacks(program('prlimit')))('with a low address space limit (ulimit -v)', () => {
   test('reader and password threads still start with 480 MiB to spare', async () => {
     const server = await limitedServer(480);
     await readManyKeys(server.clientUrl);

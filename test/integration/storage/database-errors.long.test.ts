@@ -1,6 +1,6 @@
 /** Failed and hung operations on the database file, at which LMDB by itself would crash or block the exit. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { FaultyDisks, faultyDisksUnavailable } from '../../support/faulty-disk.ts';
 import { databasePath, flipBit, lmdbPages, type Page } from '../../support/file-damage.ts';
@@ -9,8 +9,6 @@ import { lacks } from '../../support/needs.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 import { until, WAIT_MS } from '../../support/until.ts';
-
-vi.setConfig({ testTimeout: 60_000 });
 
 withBundleForFile();
 

@@ -12,16 +12,12 @@ function compliance(env: Record<string, string>, ...args: string[]): ReturnType<
   return spawnSync(process.execPath, command, { env: { ...rest, ...env }, encoding: 'utf8', timeout: 800_000 });
 }
 
-it(
-  'without a cluster or control plane binaries, the compliance command explains how to get them',
-  { timeout: 60_000 },
-  () => {
-    const { status, stdout } = compliance({});
-    expect(stdout).toMatch(/KUBECONFIG/);
-    expect(stdout).toMatch(/KUBEBUILDER_ASSETS/);
-    expect(status).toBe(3);
-  },
-);
+it('without a cluster or control plane binaries, the compliance command explains how to get them', () => {
+  const { status, stdout } = compliance({});
+  expect(stdout).toMatch(/KUBECONFIG/);
+  expect(stdout).toMatch(/KUBEBUILDER_ASSETS/);
+  expect(status).toBe(3);
+});
 
 const binaries = findBinaries();
 const reason =

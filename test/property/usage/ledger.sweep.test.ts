@@ -223,7 +223,7 @@ class Rig {
   }
 }
 
-test(`the usage ledger matches a full scan of the store: ${SEEDS} runs of ${STEPS} steps`, { timeout: 60_000 }, () => {
+test(`the usage ledger matches a full scan of the store: ${SEEDS} runs of ${STEPS} steps`, () => {
   const seen = { recounts: 0, refills: 0, resets: 0, incomplete: 0 };
   for (let seed = 1; seed <= SEEDS; seed++) {
     const rig = new Rig(seed);

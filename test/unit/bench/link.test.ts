@@ -25,7 +25,7 @@ describe.skipIf(lacks(LINUX, program('cc')))("the benchmark's link", () => {
       { listenPort: toEcho, targetPort },
       { listenPort: toNothing, targetPort: await freePort() },
     ]);
-  }, 60_000);
+  });
 
   afterAll(() => {
     link?.close();

@@ -48,7 +48,7 @@ function serverConfig(pod: Pod | undefined) {
   return command.config;
 }
 
-describe.skipIf(lacks(program('helm')))('the chart', { timeout: 60_000 }, () => {
+describe.skipIf(lacks(program('helm')))('the chart', () => {
   test('generates the manifests in deploy/kubernetes', () => {
     const { status, stderr } = spawnSync(process.execPath, [join(REPO, 'scripts/gen-manifests.ts'), '--check']);
     expect({ status, stderr: String(stderr) }).toEqual({ status: 0, stderr: '' });

@@ -273,4 +273,4 @@ test('a power loss at any step of a snapshot install leaves the old state or the
   }
   expect(outcomes.before).toBeGreaterThan(5);
   expect(outcomes.after).toBeGreaterThan(10);
-}, 60_000);
+});

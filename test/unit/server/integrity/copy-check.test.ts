@@ -11,7 +11,6 @@ import { flipBit } from '../../../support/file-damage.ts';
 
 test.each([false, true])(
   'defragmentation replaces the database only with a verified copy (copy damaged: %s)',
-  { timeout: 60_000 },
   async (isDamaged) => {
     const dir = mkdtempSync(join(tmpdir(), 'copy-check-'));
     const path = join(dir, 'data.mdb');
