@@ -182,7 +182,8 @@ export class Machine implements Host {
 
   #boot(disk: Disk): void {
     this.disk = disk;
-    this.checking = { check: repeatedCheck(this.id, { clusterId: 1n } as VoteFloorCheckDeps), responses: [] };
+    const members = (): PeerMembers['members'] => this.#response(this.process?.database ?? disk.database).members;
+    this.checking = { check: repeatedCheck(this.id, { clusterId: 1n, members } as VoteFloorCheckDeps), responses: [] };
     this.process = new Process(this);
     if (this.process.raft.voteFloor === undefined) this.checking = undefined;
     this.process.settle();

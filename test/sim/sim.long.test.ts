@@ -91,6 +91,8 @@ describe('simulator', () => {
     [927_713, 'a member that caught up without a database is not rejoining after a restart'],
     [927_903, 'the extension of leases after a disk stall keeps a renewal'],
     [928_664, 'an emptied joiner does not elect a voter that missed an addition'],
+    [934_176, 'a member below its vote floor makes a member that bootstrapped again stop'],
+    [935_181, 'a member lowers its vote floor when the other of two voters has lost its data'],
   ])('regression seed %d violates no invariant: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });

@@ -1,6 +1,5 @@
 /** Step 1 of building a member: Raft over the recovered log, the peer transport and the membership. */
 import { SeededRandom } from '#core/base/random.ts';
-import type { Member } from '#core/membership/member.ts';
 import type { Raft } from '#core/raft/raft.ts';
 import { NONE } from '#core/raft/types.ts';
 import { LeaderlessLog } from '#server/background/leaderless-log.ts';
@@ -58,11 +57,11 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     state.rejoining !== undefined,
   );
   const leaderless = new LeaderlessLog({ raft, transport, clock, logger: raftLogger, electionMs: config.electionMs });
-  const contacts = (): Member[] => [...state.contacts, ...state.cluster.members()];
   const voteFloorCheck = new VoteFloorCheck({
     raft,
     clusterId,
-    contacts,
+    contacts: state.contacts,
+    members: () => state.cluster.members(),
     transport,
     calls,
     clock,

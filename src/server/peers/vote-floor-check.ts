@@ -13,21 +13,28 @@ const CALLERS_MAX = 16;
 export interface VoteFloorCheckDeps {
   readonly raft: Pick<Raft, 'hasLostLog' | 'hearsLeader' | 'id' | 'isCatchingUp' | 'lowerVoteFloor' | 'voteFloor'>;
   readonly clusterId: bigint;
-  /** The members to query first. They may be outdated. */
-  readonly contacts: () => readonly Member[];
+  /** The members that this member found when it joined; empty after a restart. */
+  readonly contacts: readonly Member[];
+  /** The members that it has applied. */
+  readonly members: () => readonly Member[];
   readonly transport: Pick<PeerTransport, 'remoteUrls'>;
   readonly calls: PeerCalls;
   readonly electionMs: number;
   readonly clock: Clock;
 }
 
-/** Only a list that a peer reports counts: this member's own may be from any point of the log that it replays. */
+/** `members` is this member's own list. It may be outdated, so it counts only if no peer lists this member. */
 export function repeatedCheck(
   memberId: bigint,
-  deps: Pick<VoteFloorCheckDeps, 'calls' | 'clock' | 'clusterId'>,
+  { calls, clock, clusterId, members }: Pick<VoteFloorCheckDeps, 'calls' | 'clock' | 'clusterId' | 'members'>,
 ): DataLossCheck {
-  const { calls, clock, clusterId } = deps;
-  return new DataLossCheck({ memberId, calls, clock, joined: { clusterId, members: [] }, isRepeated: true });
+  const joined = {
+    clusterId,
+    get members(): readonly Member[] {
+      return members().some(({ id }) => id === memberId) ? members() : [];
+    },
+  };
+  return new DataLossCheck({ memberId, calls, clock, joined, isRepeated: true });
 }
 
 export class VoteFloorCheck {
@@ -64,9 +71,12 @@ export class VoteFloorCheck {
   }
 
   async #poll(): Promise<void> {
-    const { raft, contacts } = this.#deps;
+    const { raft, contacts, members } = this.#deps;
     if (raft.hearsLeader || raft.voteFloor === undefined) return;
-    const others = new Map([...contacts().map(({ id, peerURLs }) => [id, peerURLs] as const), ...this.#callers]);
+    const others = new Map([
+      ...[...contacts, ...members()].map(({ id, peerURLs }) => [id, peerURLs] as const),
+      ...this.#callers,
+    ]);
     others.delete(raft.id);
     const finding = await this.#check.poll(others);
     if (finding.kind === 'new') raft.lowerVoteFloor(finding.voteFloor);

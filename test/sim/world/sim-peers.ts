@@ -124,6 +124,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
     this.#handler = handler;
     this.#startedMs = this.#host.scheduler.nowMs;
     if (this.#host.roster.isRemoved(this.#name)) this.awaitRemovalNotice();
+    this.#dialWhileNew();
   }
 
   stop(): Promise<void> {
@@ -288,6 +289,34 @@ export class SimPeers implements PeerNetwork, PeerTransport {
       this.#host.scheduler.after(DIAL_MS, 'dial', dial, this.#process.node.machine);
     };
     this.#host.scheduler.after(DIAL_MS, 'dial', dial, this.#process.node.machine);
+  }
+
+  /**
+   * Real members keep dialling their peers. That matters for a new member: it sends no vote requests below its vote floor,
+   * and may know no peer after a restart.
+   */
+  #dialWhileNew(): void {
+    const { scheduler, nodes } = this.#host;
+    const dial = (): void => {
+      if (!this.#process.alive || this.#process.member?.raft.voteFloor === undefined) return;
+      for (const other of nodes.flatMap(({ process }) => process?.peers ?? [])) {
+        this.#dial(other);
+        other.#dial(this);
+      }
+      this.#dialWhileNew();
+    };
+    scheduler.after(DIAL_MS, 'dial', dial, this.#process.node.machine);
+  }
+
+  /** Makes this member known to `other`, if that is one of its peers but does not know it. */
+  #dial(other: SimPeers): void {
+    const [own, theirs] = [this.#process.member?.state.memberId, other.#process.member?.state.memberId];
+    const { handler } = other;
+    if (own === undefined || theirs === undefined || handler === undefined || this.handler === undefined) return;
+    if (!this.#peers.has(theirs) || other.#peers.has(own) || handler.isRemoved(own)) return;
+    if (!this.#isConnected(other.#process.node)) return;
+    other.#remotes.set(own, this.#process.node);
+    handler.reportUnknownPeer?.(own);
   }
 
   /** Whether it knows any current member that could inform it of its removal. */

@@ -9,8 +9,8 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 const SELF = 9n;
 const memberOf = (id: bigint) => ({ id, name: '', peerURLs: [`${id}`], clientURLs: ['c'], isLearner: false });
 
-/** Only member 1 responds. The member has restarted with an empty log, so it knows no peer. */
-function restarted(voters: readonly bigint[], hearsLeader = false) {
+/** Only member 1 responds. The member has restarted, so it knows only the peers that it has applied. */
+function restarted(voters: readonly bigint[], hearsLeader = false, applied: readonly bigint[] = []) {
   const clock = new ManualClock();
   const lowered: (LogPosition | undefined)[] = [];
   const progress = { lastIndex: 30, logTerm: 2, appliedIndex: 30 };
@@ -28,7 +28,8 @@ function restarted(voters: readonly bigint[], hearsLeader = false) {
       lowerVoteFloor: (floor) => void lowered.push(floor),
     },
     clusterId: 7n,
-    contacts: () => [],
+    contacts: [],
+    members: () => applied.map(memberOf),
     transport: { remoteUrls: (id) => [`${id}`] },
     calls: { ...NO_PEERS.calls(undefined), members },
     electionMs: 1000,
@@ -50,6 +51,10 @@ test('it asks a peer that has dialled it, and lowers the floor although that pee
   expect(await elapse()).toEqual([{ index: 30, term: 2 }]);
   check.stop();
   expect(await elapse()).toHaveLength(1);
+});
+
+test('it uses its own member list if the other of two voters has lost its data', async () => {
+  expect(await restarted([], false, [1n, SELF]).elapse()).toEqual([{ index: 30, term: 2 }]);
 });
 
 test.each([
