@@ -1,9 +1,11 @@
 /** Starts a complete server in this process. The command, the package's startServer() and tests use it. */
 import { randomBytes } from 'node:crypto';
+import { availableParallelism } from 'node:os';
 import { ETCD_COMPAT_VERSION } from '#adapters/config/version.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { openBackup, type OpenedBackup } from '#member/wiring/backup.ts';
 import type { BootstrapRecord } from '#member/wiring/bootstrap-record.ts';
+import { planMemory, type MemoryPlan } from '#server/memory-plan.ts';
 import { Scope } from '#server/scope.ts';
 import { endsWithin } from '#server/sleep.ts';
 import { findInitialCluster } from '#member/bootstrap/initial-members.ts';
@@ -18,6 +20,7 @@ import { collectIntegrityMetrics } from '#member/wiring/metrics/integrity-metric
 import { Listeners } from '#member/frontend/listeners.ts';
 import { LocalMember } from '#member/wiring/local-member.ts';
 import type { DataSources, Platform, RepairOptions } from '#member/bootstrap/member-state.ts';
+import { collectMemoryMetrics, logMemoryPlan } from '#member/wiring/metrics/memory-metrics.ts';
 import { collectServerMetrics } from '#member/wiring/metrics/metrics.ts';
 import { Monitoring } from '#member/frontend/monitoring.ts';
 import { FailureReports } from '#member/wiring/failure-reports.ts';
@@ -115,11 +118,13 @@ interface Environment extends PeerNetworkDeps {
   readonly periodic: Scope;
   readonly registry: MetricRegistry;
   readonly failures: FailureReports;
+  readonly memory: MemoryPlan;
 }
 
 async function openServer(config: ServerConfig, deps: StartParts, scope: Scope): Promise<RunningServer> {
   const { logger, configFile } = deps;
   logSettings(logger.child('server'), config);
+  const memory = memoryPlanOf(config, logger);
   const failures = new FailureReports(deps.onFatal, deps.catchesExceptions === true);
   const { onFatal, onUncaught } = failures;
   const clock = failures.guard(new NodeClock());
@@ -129,8 +134,9 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   const names = new NameLookup();
   const { lookup } = names;
   const tls = await secureEndpoints(config, { clock, logger, lookup });
-  const { held, refusals } = clientLimits(clock, logger, registry, memoryLimitBytes());
-  const listeners = scope.own(await Listeners.bind(config, tls.client, logger.child('listener'), refusals));
+  const { held, refusals } = clientLimits(clock, logger, registry, memory);
+  const limits = { refusals, pool: held.pool };
+  const listeners = scope.own(await Listeners.bind(config, tls.client, logger.child('listener'), limits));
   const transport = await transportClass(deps.transport ?? 'h2');
   const monitoring = new Monitoring({ config, clock, logger, registry, metrics, transport, held, refusals });
   scope.defer(() => monitoring.stop(0));
@@ -138,7 +144,7 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
 
   const periodic = scope.child();
   const environment = { scope, periodic, failures, clock, logger, registry, metrics, names, tls: tls.peer, onUncaught };
-  const { member, backup } = await openMember(config, deps, environment);
+  const { member, backup } = await openMember(config, deps, { ...environment, memory });
 
   const tracer = await callTracer(config, logger);
   scope.defer(() => tracer?.stop(0));
@@ -161,6 +167,7 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   });
   scope.defer(() => frontEnd.stop(0));
   collectMemberMetrics(config, registry, metrics, member);
+  collectMemoryMetrics(registry, memory, member, held);
   monitoring.onSelfCheckRequest = startSelfChecks({
     scope: periodic,
     config,
@@ -196,6 +203,14 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   return { member, clientPorts: listeners.clientPorts, stop: () => (stopped ??= stop()) };
 }
 
+function memoryPlanOf({ readerThreads, backup }: ServerConfig, logger: RootLogger): MemoryPlan {
+  const availableBytes = memoryLimitBytes();
+  const hasBackup = backup !== undefined;
+  const plan = planMemory({ availableBytes, cpus: availableParallelism(), readerThreads, hasBackup });
+  logMemoryPlan(logger.child('server'), plan, availableBytes);
+  return plan;
+}
+
 /** Opens the member and its backup, and makes the checks that must precede its start. */
 async function openMember(
   config: ServerConfig,
@@ -204,7 +219,7 @@ async function openMember(
 ): Promise<{ member: LocalMember; backup: OpenedBackup | undefined }> {
   const { scope, periodic, failures, clock, logger, registry, metrics } = environment;
   const { onFatal, onUncaught } = failures;
-  const platform = nodePlatform();
+  const platform = nodePlatform(environment.memory);
   const network = httpPeerNetwork(config, environment);
   const staleCheck = await staleDataCheck(config, platform, { logger, onFatal });
   const backup = await openBackup(config, { scope, clock, logger, registry, staleCheck });
@@ -321,7 +336,7 @@ async function callTracer({ tracing }: ServerConfig, logger: RootLogger): Promis
 }
 
 /** The platform of a real server: Node's file system, LMDB and worker threads. */
-function nodePlatform(): Platform {
+function nodePlatform(memory: MemoryPlan): Platform {
   return {
     files: new NodeFileSystem(),
     flockHolder,
@@ -333,7 +348,7 @@ function nodePlatform(): Platform {
     verifier: threadVerifier,
     importDatabase: importInThread,
     volume: volumeSpace,
-    memoryBytes: memoryLimitBytes(),
+    memory,
     nonce: () => randomBytes(8).readBigUInt64BE(),
   };
 }

@@ -52,6 +52,11 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'Only in quorate, which limits the memory and connections of clients.',
   },
   {
+    names: ['quorate_memory_planned_bytes', 'quorate_memory_used_bytes'],
+    kind: 'additional',
+    reason: 'Only in quorate, which divides its memory among its consumers.',
+  },
+  {
     names: ['quorate_disk_stalled', 'quorate_disk_stalls_total', 'quorate_disk_slower_than_peers'],
     kind: 'additional',
     reason:

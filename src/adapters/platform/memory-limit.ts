@@ -28,6 +28,12 @@ export function availableMemoryBytes(): number {
   return Math.max(0, Math.min(limitBytes - usedBytes, freemem()));
 }
 
+/** The resident memory that the kernel cannot evict. Without /proc, it includes the mapped pages of the database. */
+export function anonymousMemoryBytes(): number {
+  const kib = /^RssAnon:\s*(\d+) kB$/m.exec(readIfPossible('/proc/self/status') ?? '')?.[1];
+  return kib === undefined ? process.memoryUsage.rss() : Number(kib) * 1024;
+}
+
 export function cgroupMemory(read: ReadText = readIfPossible): CgroupMemory {
   const groups = read('/proc/self/cgroup') ?? '';
   const v1 = /^\d+:(?:[^:\n]*,)?memory(?:,[^:\n]*)?:(.*)$/m.exec(groups)?.[1];

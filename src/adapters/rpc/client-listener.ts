@@ -8,6 +8,7 @@ import net from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
 import { remoteOf } from '#core/base/ip-address.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import type { ClientPool } from '#server/callers/client-pool.ts';
 import { Refusals } from '#server/callers/refusals.ts';
 import { LISTEN_BACKLOG, tuneSocket } from '#server/socket-options.ts';
 import type { ConnectionSink, ListenerTls } from './connection.ts';
@@ -21,6 +22,9 @@ const FIRST_BYTES_TIMEOUT_MS = 300_000;
 const DESCRIPTORS_MAX = Math.max(64, openFilesMax() - 512);
 /** Each listener may have this many connections regardless of the limit, so clients cannot lock out health probes. */
 const OWN_CONNECTIONS_MIN = 64;
+/** The memory of a connection that writes small chunks. Over TLS, Node keeps a buffer for each direction. */
+const PLAIN_CONNECTION_BYTES = 24 * 1024;
+const TLS_CONNECTION_BYTES = 60 * 1024;
 /** The open connections of all listeners, which share the process's file descriptors. */
 const open = new Set<Socket>();
 
@@ -40,8 +44,8 @@ export interface ClientListenerOptions {
   readonly logger: Logger;
   /** Default: refusals are only logged. */
   readonly refusals?: Refusals | undefined;
-  /** Limit on the connections of all listeners. Default: only file descriptors limit them. */
-  readonly connectionsMax?: number;
+  /** The memory that the connections of all listeners share. Default: only file descriptors limit them. */
+  readonly pool?: ClientPool | undefined;
   /** SO_REUSEPORT. */
   readonly reusePort?: boolean;
 }
@@ -123,13 +127,18 @@ export class ClientListener {
 
   /** Tracks a new connection. At the limit, closes the oldest connection of unknown protocol, or else the new one. */
   #count(socket: Socket): void {
+    const { pool, tls } = this.#options;
+    const bytes = tls === undefined ? PLAIN_CONNECTION_BYTES : TLS_CONNECTION_BYTES;
+    pool?.connectionsChanged(bytes);
     open.add(socket);
     this.#openHere++;
     socket.once('close', () => {
+      pool?.connectionsChanged(-bytes);
       open.delete(socket);
       this.#openHere--;
     });
-    const max = Math.min(DESCRIPTORS_MAX, this.#options.connectionsMax ?? Infinity);
+    const fitting = pool?.isExhausted === true ? open.size - 1 : Infinity;
+    const max = Math.min(DESCRIPTORS_MAX, fitting);
     if (open.size <= max || this.#openHere <= OWN_CONNECTIONS_MIN) return;
     const [oldest = socket] = this.#undecided;
     this.#refusals.record('connections', { remote: remoteOf(oldest), max });

@@ -3,17 +3,16 @@
  * sent along with the request. The main thread keeps a view open so that the pages are not overwritten, and forwards
  * the results.
  */
-import { availableParallelism } from 'node:os';
 import { BlockPool } from '#core/base/block-pool.ts';
 import { BLOCK_BYTES } from '#core/base/framed-block.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { StoredBackend } from '#core/mvcc/backend.ts';
 import type { RangeTask } from '#core/mvcc/range-task.ts';
 import type { PackedLayer } from '#core/mvcc/packed-layer.ts';
-import { memoryLimitBytes } from '../platform/memory-limit.ts';
 import { WorkerClient } from '../platform/worker-client.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import type { MemoryPlan } from '#server/memory-plan.ts';
 import type { WorkerRead } from '#server/api/large-reads.ts';
 import { LimitedLogger } from '#server/limited-logger.ts';
 import {
@@ -37,26 +36,17 @@ import {
 } from './reader-messages.ts';
 import { tidyTimer } from './tidy-timer.ts';
 
-/** More threads do not help, because the main thread has to send everything that they read. */
-const THREADS_MAX = 8;
-/** A busy thread uses about 40 MB. With little memory there are fewer threads, or none. */
-const MEMORY_PER_THREAD = 256 * 1024 ** 2;
 /** Readers are optional. Under an address-space limit they leave room for the threads that logins and backups need. */
 const HEADROOM_BYTES = 256 * 1024 ** 2;
-/** The blocks of sent responses are pooled for reuse, up to this size and this share of the memory limit. */
-const POOL_BYTES_MAX = 64 * 1024 ** 2;
-const POOL_SHARE_MAX = 1 / 32;
 
 /** Returns undefined if reader threads are disabled or the machine is too small for them. */
 export function openReaderThreads(
   backend: StoredBackend,
-  threads: number | undefined,
+  { readerThreads: count, blockPoolBytes }: MemoryPlan,
   logger: Logger,
 ): Readers | undefined {
-  const fitting = Math.floor(memoryLimitBytes() / MEMORY_PER_THREAD);
-  const count = threads ?? Math.min(availableParallelism() - 1, fitting, THREADS_MAX);
   const file = backend instanceof Database ? backend.file : undefined;
-  return count > 0 && file instanceof LmdbBackend ? new ReaderThreads(file, count, logger) : undefined;
+  return count > 0 && file instanceof LmdbBackend ? new ReaderThreads(file, count, logger, blockPoolBytes) : undefined;
 }
 
 /** Where the pages come from. */
@@ -81,9 +71,7 @@ export class ReaderThreads implements Readers {
    * array buffers grow by about 16 MB from their lowest level, which would otherwise happen for nearly every large
    * response.
    */
-  readonly #pool = new BlockPool(
-    Math.floor(Math.min(POOL_BYTES_MAX, memoryLimitBytes() * POOL_SHARE_MAX) / BLOCK_BYTES),
-  );
+  readonly #pool: BlockPool;
   readonly #tidyLater = tidyTimer(() => {
     this.#pool.dropUnused();
     return this.#pool.size > 0;
@@ -91,7 +79,8 @@ export class ReaderThreads implements Readers {
   #isStopped = false;
 
   /** Threads start on demand, when all existing ones are busy. */
-  constructor(source: PagesSource, threadsMax: number, logger: Logger) {
+  constructor(source: PagesSource, threadsMax: number, logger: Logger, poolBytes: number) {
+    this.#pool = new BlockPool(Math.floor(poolBytes / BLOCK_BYTES));
     this.#source = source;
     this.#threadsMax = threadsMax;
     this.#logger = new LimitedLogger(logger);

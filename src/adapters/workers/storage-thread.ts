@@ -1,9 +1,7 @@
 /** The main thread's end of the storage thread (ADR 9). The thread starts when it is first needed. */
-import { availableParallelism } from 'node:os';
 import { messageOf } from '#core/base/thrown.ts';
 import type { StoredBackend } from '#core/mvcc/backend.ts';
 import type { PackedLayer } from '#core/mvcc/packed-layer.ts';
-import { memoryLimitBytes } from '../platform/memory-limit.ts';
 import { PageCacheMonitor } from '../platform/page-cache.ts';
 import { WorkerClient } from '../platform/worker-client.ts';
 import { workerUrl } from '../platform/worker-url.ts';
@@ -15,8 +13,6 @@ import { packKeys } from '../storage/database/prefetch-keys.ts';
 import { LmdbBackend } from '../storage/lmdb/backend.ts';
 import type { PinnedFile } from '../storage/lmdb/shared-pages.ts';
 
-/** A smaller member needs its memory for the page cache. */
-const MEMORY_BYTES_MIN = 512 * 1024 ** 2;
 /** As for reader threads. */
 const HEADROOM_BYTES = 256 * 1024 ** 2;
 const RESTART_MS = 60_000;
@@ -26,9 +22,8 @@ export interface StorageApi {
   readonly result: undefined;
 }
 
-/** Returns undefined if the machine is too small for the thread. */
+/** Returns undefined if the backend is not a file. */
 export function openStorageThread(backend: StoredBackend, logger: Logger): StorageWorker | undefined {
-  if (availableParallelism() < 2 || memoryLimitBytes() < MEMORY_BYTES_MIN) return undefined;
   if (!(backend instanceof Database && backend.file instanceof LmdbBackend)) return undefined;
   return new StorageThread(backend.file, logger);
 }

@@ -84,7 +84,19 @@ export interface WatchHubStats {
   readonly eventsSent: number;
 }
 
+/** The memory that watchers share with other users. */
+export interface WatchMemory {
+  /** Whether further watches must be refused. */
+  readonly isExhausted: boolean;
+  setWatchBytes(bytes: number): void;
+}
+
+/** The memory of a watcher and its entry in an index, besides its keys. */
+const WATCHER_BYTES = 1024;
+
 export class WatchHub {
+  /** Default: only the options limit the watchers. */
+  memory: WatchMemory | undefined;
   /** Called when owesHistory has become false. Must not call back into the hub synchronously. */
   onDelivered: (() => void) | undefined;
   readonly backlogged = new BackloggedStreams();
@@ -306,6 +318,8 @@ export class WatchHub {
       backlogged: this.backlogged,
       watchersMax: this.#options.watchersMax,
       keyBytesMax: this.#options.keyBytesMax,
+      isOutOfMemory: () => this.memory?.isExhausted === true,
+      watchersChanged: () => this.memory?.setWatchBytes(this.#registry.size * WATCHER_BYTES + this.#registry.keyBytes),
       run: (operation) => this.#run(operation),
       backlogChanged: (byBytes, byEvents) => {
         this.#backlogBytes += byBytes;

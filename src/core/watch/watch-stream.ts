@@ -17,6 +17,9 @@ export interface StreamHost {
   readonly backlogged: BackloggedStreams;
   readonly watchersMax: number;
   readonly keyBytesMax: number;
+  isOutOfMemory(): boolean;
+  /** Call after watchers were created or closed. */
+  watchersChanged(): void;
   /** A stream with a larger backlog is full. The limit may change at any time. */
   streamBacklogBytesMax(): number;
   /** Runs `operation` now or, if called from within a delivery, right after it. */
@@ -103,6 +106,7 @@ export class WatchStream implements WatcherStream, SendingStream {
     this.#host.run(() => {
       for (const watcher of this.#watchers.values()) this.#host.registry.close(watcher);
       this.#watchers.clear();
+      this.#host.watchersChanged();
       this.#host.backlogChanged(-this.#backlogBytes, -this.#pendingEvents);
       this.#host.backlogged.delete(this);
       this.#host.forget(this);
@@ -158,6 +162,7 @@ export class WatchStream implements WatcherStream, SendingStream {
     if (fromNow) registry.toSynced(watcher);
     else if (startRev < history.compactRev) this.cancelCompacted(watcher);
     else registry.toUnsynced(watcher, nextRev);
+    this.#host.watchersChanged();
   }
 
   /** The reason to reject the create request; undefined if it is valid. */
@@ -170,7 +175,7 @@ export class WatchStream implements WatcherStream, SendingStream {
     }
     const { registry, watchersMax, keyBytesMax } = this.#host;
     const keyBytes = key.length + request.rangeEnd.length;
-    if (registry.size >= watchersMax || registry.keyBytes + keyBytes > keyBytesMax) {
+    if (registry.size >= watchersMax || registry.keyBytes + keyBytes > keyBytesMax || this.#host.isOutOfMemory()) {
       this.#sink.overLimit?.();
       return 'etcdserver: too many requests';
     }
@@ -187,6 +192,7 @@ export class WatchStream implements WatcherStream, SendingStream {
     if (watcher === undefined) return;
     this.#host.registry.close(watcher);
     this.#watchers.delete(id);
+    this.#host.watchersChanged();
     this.#send(this.#host.encoder.canceled(id, this.#host.currentRev()));
   }
 

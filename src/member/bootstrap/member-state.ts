@@ -9,6 +9,7 @@ import type { StatVolume } from '#core/ports/volume.ts';
 import type { RejoiningOptions } from '#core/raft/types.ts';
 import type { WriteProgress } from '#server/disk/write-progress.ts';
 import type { Verifier } from '#server/integrity/verifier.ts';
+import { AMPLE_MEMORY, type MemoryPlan } from '#server/memory-plan.ts';
 import type { PeerNetwork } from '#server/peers/peer-transport.ts';
 import type { Scope } from '#server/scope.ts';
 import type { AppliedState } from '#server/state/applied-state.ts';
@@ -29,8 +30,6 @@ import type { KnownPeers } from './repair/known-peers.ts';
 import type { RepairRecord } from './repair/repair-record.ts';
 import type { BackupSource } from './repair/repair.ts';
 import type { RunMark } from './repair/run-mark.ts';
-
-const LOG_MEMORY_BYTES = 16 * 1024 ** 2;
 
 /** The small files from which a repair starts. */
 export interface RepairFiles {
@@ -75,11 +74,11 @@ export interface Platform extends LockPlatform {
   readonly warmIndex?: ((path: string, signal: AbortSignal) => Promise<void>) | undefined;
   /** Opens worker threads for large range reads. Default: ranges are read on the main thread. */
   readonly openReaders?:
-    ((backend: StoredBackend, threads: number | undefined, logger: Logger) => Readers | undefined) | undefined;
+    ((backend: StoredBackend, plan: MemoryPlan, logger: Logger) => Readers | undefined) | undefined;
   /** Default: the main thread does all storage work. */
   readonly openStorageWorker?: ((backend: StoredBackend, logger: Logger) => StorageWorker | undefined) | undefined;
-  /** The memory that the process may use. Default: unlimited. */
-  readonly memoryBytes?: number | undefined;
+  /** Default: AMPLE_MEMORY. */
+  readonly memory?: MemoryPlan | undefined;
   /** Returns 64 random bits. Default, for deterministic tests: only the clock distinguishes the runs of a member. */
   readonly nonce?: (() => bigint) | undefined;
   /** For tests with few clients: see WriteAdmissionDeps. */
@@ -90,7 +89,7 @@ export interface Platform extends LockPlatform {
   readonly importDatabase?: ImportDatabase | undefined;
   /** Returns the size and free space of a directory's volume. Default: free space is not monitored. */
   readonly volume?: ((dir: string) => ReturnType<StatVolume>) | undefined;
-  /** About how much of the log is kept in memory. Default: 16 MiB. */
+  /** About how much of the log is kept in memory. Default: as the memory plan says. */
   readonly logMemoryBytes?: number | undefined;
   /** Settings of the log that no flag sets; tests use them. */
   readonly wal?: Pick<WalOptions, 'segmentBytes' | 'fillAhead'> | undefined;
@@ -146,8 +145,12 @@ export interface StateDeps extends RepairOptions, DataSources {
   readonly findInitialCluster?: FindInitialCluster | undefined;
 }
 
+export function memoryOf(platform: Platform): MemoryPlan {
+  return platform.memory ?? AMPLE_MEMORY;
+}
+
 export function logMemoryBytes(platform: Platform): number {
-  return platform.logMemoryBytes ?? LOG_MEMORY_BYTES;
+  return platform.logMemoryBytes ?? memoryOf(platform).retainedLogBytes;
 }
 
 /** The functions that build a database from a bbolt file. */

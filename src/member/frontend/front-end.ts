@@ -92,6 +92,7 @@ export class FrontEnd {
   constructor(deps: FrontEndDeps) {
     const { member, monitoring, config, held, clock, logger, transport, refusals } = deps;
     this.#member = member;
+    member.hub.memory = held.pool;
     this.usage = new UsageMonitor(member.server, config.prefixQuotas, config.kubernetesPrefixes);
     const kv = makeKv(deps, makeQuotas(deps, this.usage));
     const source = new ServerHealth(member.server, kv, () => member.status());

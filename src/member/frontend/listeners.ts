@@ -7,15 +7,11 @@ import type { Socket } from 'node:net';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { placeOf, type UrlAddress } from '#adapters/config/url-address.ts';
 import type { Logger } from '#core/ports/logger.ts';
-import { memoryLimitBytes } from '#adapters/platform/memory-limit.ts';
 import { ClientListener, type ClientListenerOptions, type ListenAddress } from '#adapters/rpc/client-listener.ts';
-import type { Refusals } from '#server/callers/refusals.ts';
 import { listenHost } from '#server/listen-host.ts';
 import type { ConnectionSink, ListenerTls } from '#adapters/rpc/connection.ts';
 
-/** The limit on connections allows this much of the available memory for each, but is at least CONNECTIONS_MIN. */
-const CONNECTION_BYTES = 128 * 1024;
-const CONNECTIONS_MIN = 16_384;
+type ListenerLimits = Pick<ClientListenerOptions, 'refusals' | 'pool'>;
 
 /** Queues connections until open() provides their sink. The listeners' limit on connections bounds the queue. */
 class Gate implements ConnectionSink {
@@ -86,14 +82,14 @@ export class Listeners {
   readonly #config: ServerConfig;
   readonly #tls: ListenerTls | undefined;
   readonly #logger: Logger;
-  readonly #refusals: Refusals | undefined;
+  readonly #limits: ListenerLimits;
   readonly #listeners: ClientListener[] = [];
   readonly #gates = { clients: new Gates(), http: new Gates(), metrics: new Gates() };
   /** The port of each listen-client-url; 0 for a unix socket. */
   clientPorts: readonly number[] = [];
 
-  private constructor(config: ServerConfig, tls: ListenerTls | undefined, logger: Logger, refusals?: Refusals) {
-    this.#refusals = refusals;
+  private constructor(config: ServerConfig, tls: ListenerTls | undefined, logger: Logger, limits: ListenerLimits) {
+    this.#limits = limits;
     this.#config = config;
     this.#tls = tls;
     this.#logger = logger;
@@ -104,9 +100,9 @@ export class Listeners {
     config: ServerConfig,
     tls: ListenerTls | undefined,
     logger: Logger,
-    refusals?: Refusals,
+    limits: ListenerLimits = {},
   ): Promise<Listeners> {
-    const listeners = new Listeners(config, tls, logger, refusals);
+    const listeners = new Listeners(config, tls, logger, limits);
     try {
       await listeners.#bindAll();
     } catch (error) {
@@ -164,8 +160,7 @@ export class Listeners {
         http2: serving.http2,
         address: await this.#addressOf(url),
         logger: this.#logger,
-        refusals: this.#refusals,
-        connectionsMax: Math.max(CONNECTIONS_MIN, Math.floor(memoryLimitBytes() / CONNECTION_BYTES)),
+        ...this.#limits,
         tls: urls.some(({ secure }) => secure) ? this.#tls : undefined,
         alsoPlaintext: urls.some(({ secure }) => !secure),
         reusePort: this.#config.reusePort,

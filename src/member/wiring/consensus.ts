@@ -17,7 +17,7 @@ import { RequestIds } from '#server/raft/request-ids.ts';
 import type { AppliedState } from '#server/state/applied-state.ts';
 import { LACKING } from '../bootstrap/compared-data.ts';
 import type { MemberDeps } from './member-deps.ts';
-import { logMemoryBytes, type MemberState } from '../bootstrap/member-state.ts';
+import { logMemoryBytes, memoryOf, type MemberState } from '../bootstrap/member-state.ts';
 import { Membership } from '#server/raft/membership.ts';
 import { logCompactorOptions, newRaft, requestMs } from './raft-settings.ts';
 import { RejoiningWatch } from './rejoining-watch.ts';
@@ -47,7 +47,8 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
   const transport = network.transport({ id: memberId, clusterId, peerURLs });
   const calls = network.calls(clusterId);
   const requestIds = new RequestIds(memberId, clock.wallMs());
-  const raft = newRaft(config, state, newRandom(deps, state), logger, {
+  const memory = memoryOf(platform);
+  const raft = newRaft(config, memory, state, newRandom(deps, state), logger, {
     newRejoinEntry: () => encodeRejoinEntry(requestIds.next(), platform.nonce?.() ?? 0n),
     onRollback: (term) => rejoining.recordRollback(term),
   });
@@ -91,7 +92,8 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     },
     waitingBytesMax: logMemoryBytes(platform),
     windowBytes: platform.writeWindowBytes,
-    memoryBytes: platform.memoryBytes,
+    pendingBytesMax: memory.pendingWritesBytes,
+    logBytesMax: memory.consumers['raft-log'],
   });
   const applyLoop = new ApplyLoop({ clock, proposals, slices: largeWrites, onUncaught }, applied.index, applied.term);
   const membership = makeMembership(deps, state, transport, node);

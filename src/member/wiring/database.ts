@@ -11,6 +11,7 @@ import { MaintenanceApi } from '#server/api/maintenance-api.ts';
 import { copyCheck } from '#server/integrity/copy-check.ts';
 import { DatabaseSnapshots } from '#adapters/storage/bbolt/database-snapshots.ts';
 import { appliedRows, stampApplied } from '#server/state/applied-state.ts';
+import { memoryOf } from '../bootstrap/member-state.ts';
 import { appliedNow } from './consensus.ts';
 import type { EarlierSteps } from './integrity.ts';
 import type { MemberDeps } from './member-deps.ts';
@@ -19,8 +20,6 @@ import type { Services } from './services.ts';
 
 /** WAL writes queue behind a commit on a disk with limited IOPS, so commits are small (ADR 5). */
 const FLUSH_BYTES = 512 * 1024;
-/** At this size, applying waits for the running flush. The buffer exceeds FLUSH_BYTES only while a flush is slow. */
-export const PENDING_BYTES_MAX = 96 * 1024 ** 2;
 
 /** A compaction's hash reads the entire database. Above this size it is computed only if members compare it. */
 const HASHED_BYTES_MAX = 64 * 1024 ** 2;
@@ -97,8 +96,9 @@ function makeFlusher({ deps, state, consensus, services }: EarlierSteps, integri
   const { readers } = server;
   /** The applied state of the running flush. */
   let flushing = state.applied;
+  const pendingBytesMax = memoryOf(deps.platform).writeBufferBytes;
   return new Flusher(
-    { intervalMs: config.backendBatchIntervalMs, flushBytes: FLUSH_BYTES, pendingBytesMax: PENDING_BYTES_MAX },
+    { intervalMs: config.backendBatchIntervalMs, flushBytes: FLUSH_BYTES, pendingBytesMax },
     {
       backend,
       buffer,

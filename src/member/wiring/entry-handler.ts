@@ -5,12 +5,12 @@ import type { ConfChangeOutcome, EntryHandler } from '#server/state/apply-loop.t
 import { ApplyThrottle } from '#server/state/apply-throttle.ts';
 import { Prefetcher } from '#server/state/prefetcher.ts';
 import { ApplyObserver } from './metrics/apply-observer.ts';
-import { PENDING_BYTES_MAX } from './database.ts';
+import { memoryOf } from '../bootstrap/member-state.ts';
 import type { Membership } from '#server/raft/membership.ts';
 import type { PeerExchangeDeps } from './peer-exchange.ts';
 
-/** Above this many bytes in the write buffer, applying is throttled increasingly. */
-const PENDING_BYTES_FREE = 24 * 1024 ** 2;
+/** Above this share of the write buffer, applying is throttled increasingly. */
+const UNTHROTTLED_SHARE = 1 / 4;
 
 /** `stopping` is aborted when the member stops. */
 export function makeEntryHandler(made: PeerExchangeDeps, stopping: AbortSignal): EntryHandler {
@@ -21,10 +21,8 @@ export function makeEntryHandler(made: PeerExchangeDeps, stopping: AbortSignal):
   const logger = deps.logger.child('apply');
   const observer = new ApplyObserver(deps.metrics, logger, deps.config.warningApplyMs);
   const applier = makeApplier(made);
-  const throttle = new ApplyThrottle(
-    { freeBytes: PENDING_BYTES_FREE, bytesMax: PENDING_BYTES_MAX },
-    () => state.buffer.bytes,
-  );
+  const bytesMax = memoryOf(deps.platform).writeBufferBytes;
+  const throttle = new ApplyThrottle({ freeBytes: bytesMax * UNTHROTTLED_SHARE, bytesMax }, () => state.buffer.bytes);
   return {
     apply: (command, nowMs, index, origin) => applier.apply(command, nowMs, index, origin),
     applyConfChange: (entry) => applyConfChange(membership, entry),

@@ -6,6 +6,7 @@ import { Raft } from '#core/raft/raft.ts';
 import type { RaftOptions } from '#core/raft/types.ts';
 import type { CoreLimits } from '#server/core.ts';
 import type { BackgroundTaskOptions } from '#server/background/background-tasks.ts';
+import type { MemoryPlan } from '#server/memory-plan.ts';
 import type { LogCompactorOptions } from '#server/raft/log-compactor.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
 
@@ -16,7 +17,6 @@ const MESSAGE_BYTES_MAX = 1024 ** 2;
  * wait for its disk. At 1,000 writes/s and 500 ms per sync, that is 1,000 messages. A much higher limit would stall a
  * follower of an earlier release, whose work after a hung disk is quadratic in its pending writes.
  */
-const INFLIGHT_BYTES_MAX = 32 * 1024 ** 2;
 const INFLIGHT_MESSAGES_MAX = 4096;
 /**
  * A chunk may exceed this by one KeyValue, at most one request in size. The sum is below the 4 MB limit of many
@@ -36,6 +36,7 @@ export function requestMs(config: ServerConfig): number {
 /** Creates the Raft core from the state recovered from the WAL and the database. */
 export function newRaft(
   config: ServerConfig,
+  memory: MemoryPlan,
   state: MemberState,
   random: SeededRandom,
   logger: RootLogger,
@@ -51,7 +52,7 @@ export function newRaft(
     checkQuorum: true,
     maxSizePerMessageBytes: MESSAGE_BYTES_MAX,
     inflightMessagesMax: INFLIGHT_MESSAGES_MAX,
-    inflightBytesMax: INFLIGHT_BYTES_MAX,
+    inflightBytesMax: memory.inflightBytes,
     uncommittedBytesMax: UNCOMMITTED_BYTES_MAX,
     initial: {
       hardState,

@@ -23,7 +23,7 @@ import { DEFAULT_WATCH_HUB_OPTIONS, WatchHub } from '#core/watch/watch-hub.ts';
 import { authParts, type AuthPlatform } from './auth.ts';
 import { newRandom, type Consensus } from './consensus.ts';
 import type { MemberDeps } from './member-deps.ts';
-import type { MemberState, Platform } from '../bootstrap/member-state.ts';
+import { memoryOf, type MemberState, type Platform } from '../bootstrap/member-state.ts';
 import { coreLimits, backgroundTaskOptions, requestMs } from './raft-settings.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
@@ -31,8 +31,6 @@ import type { StatVolume } from '#core/ports/volume.ts';
 
 /** Twice the transport's drain threshold, so that a stream that was full always gets a drain notification. */
 const STREAM_BACKLOG_BYTES_MIN = 256 * 1024;
-/** The index of missed watch events takes at most this share of the available memory. */
-const MISSED_INDEX_MEMORY_SHARE = 1 / 128;
 /** How often a request checks whether its token's log entry is applied. */
 const TOKEN_POLL_MS = 10;
 
@@ -63,6 +61,7 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
   const volumeLogger = logger.child('disk');
   const volumes = volumeGuard(platform, state, config.walDir, { clock, logger: volumeLogger });
   const commitProgress = new WriteProgress();
+  const memory = memoryOf(platform);
   const coreDeps: CoreDeps = {
     memberId: state.memberId,
     clusterId: state.clusterId,
@@ -93,9 +92,11 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
     pendingDataBytes: () => buffer.dataBytes,
     disk: makeStallDetector(deps, state, commitProgress),
     volumes,
-    readers: platform.openReaders?.(state.backend, config.readerThreads, logger.child('readers')),
+    readers: platform.openReaders?.(state.backend, memory, logger.child('readers')),
     storage:
-      config.readerThreads === 0 ? undefined : platform.openStorageWorker?.(state.backend, logger.child('backend')),
+      memory.hasStorageThread && config.readerThreads !== 0
+        ? platform.openStorageWorker?.(state.backend, logger.child('backend'))
+        : undefined,
   };
   const server: Server = { ...coreDeps, core: new ServerCore(coreDeps) };
   const watchDriver = new WatchDriver(clock, areOthersWaiting, newRandom(deps, state), config.watchProgressNotifyMs);
@@ -174,10 +175,11 @@ function makeHub(
       return node.leader;
     },
   };
-  const spareBytes = (platform.memoryBytes ?? Infinity) * MISSED_INDEX_MEMORY_SHARE;
+  const memory = memoryOf(platform);
   const options = {
     ...DEFAULT_WATCH_HUB_OPTIONS,
-    missedIndexBytesMax: missedIndexBytesMax ?? Math.min(DEFAULT_WATCH_HUB_OPTIONS.missedIndexBytesMax, spareBytes),
+    missedIndexBytesMax: missedIndexBytesMax ?? memory.consumers['watch-index'],
+    hubBacklogBytesMax: memory.clientBudgetBytes,
     ...(largeWrites === undefined ? {} : { revisionEventsMax: largeWrites.units }),
     fragmentBytes: config.maxRequestBytes + 512 * 1024,
     streamBacklogBytesMin: STREAM_BACKLOG_BYTES_MIN,

@@ -9,6 +9,8 @@
  * have a ceiling of their own.
  */
 import type { Clock } from '#core/ports/clock.ts';
+import { AMPLE_MEMORY } from '../memory-plan.ts';
+import { ClientPool } from './client-pool.ts';
 import { Refusals } from './refusals.ts';
 
 /** A user of the budget, usually a connection. */
@@ -28,7 +30,6 @@ export interface Holder {
   evict(): void;
 }
 
-export const MEMORY_BUDGET_BYTES_MAX = 256 * 1024 ** 2;
 /** A read whose response is at most this large never waits for memory. */
 export const SMALL_RESPONSE_BYTES = 64 * 1024;
 /** How often the holders' progress is checked while the budget is exceeded. */
@@ -41,8 +42,8 @@ const MOVED_BYTES_MIN = 16 * 1024;
 const CEILING_FACTOR = 1.5;
 /** The same for pending requests. With ample memory, their queues refuse requests before this is reached. */
 const PENDING_CEILING_FACTOR = 3;
-/** The share of available memory that pending requests may occupy. Their queues do not shrink with the memory. */
-const PENDING_MEMORY_SHARE = 0.375;
+/** The share of the pool's free memory to which that ceiling shrinks. */
+const PENDING_POOL_SHARE = 0.375;
 /** Eviction stops once the holders use at most this share of the limit. */
 const EVICTION_TARGET_SHARE = 0.75;
 /** While stalled holders use at most this share of the limit, clients wait for active readers and not for them. */
@@ -63,8 +64,7 @@ interface Progress {
 }
 
 export class MemoryBudget {
-  readonly max: number;
-  readonly #pendingCeilingBytes: number;
+  readonly pool: ClientPool;
   readonly #clock: Clock;
   readonly #refusals: Refusals;
   readonly #holders = new Map<Holder, Progress>();
@@ -76,12 +76,19 @@ export class MemoryBudget {
   #pendingBytes = 0;
   #isPolling = false;
 
-  /** `memoryBytes` is the memory that is available to the process. */
-  constructor(clock: Clock, max = MEMORY_BUDGET_BYTES_MAX, refusals = new Refusals(), memoryBytes = Infinity) {
+  /** `poolBytes` is the memory plan's entry for clients. */
+  constructor(clock: Clock, max = AMPLE_MEMORY.clientBudgetBytes, refusals = new Refusals(), poolBytes = Infinity) {
     this.#clock = clock;
-    this.max = max;
-    this.#pendingCeilingBytes = Math.min(max * PENDING_CEILING_FACTOR, memoryBytes * PENDING_MEMORY_SHARE);
+    this.pool = new ClientPool(max, poolBytes);
     this.#refusals = refusals;
+  }
+
+  get max(): number {
+    return this.pool.budgetBytes;
+  }
+
+  get ceilingBytes(): number {
+    return this.max * CEILING_FACTOR;
   }
 
   get total(): number {
@@ -151,8 +158,9 @@ export class MemoryBudget {
       sum(stalled, clientBytesOf) - this.max * STALLED_SHARE,
     );
     this.#evict(overdue, clientBytesOf, this.clientBytes, excessBytes, 'another client has waited for the memory');
-    this.#enforceCeiling(stalled, unadmittedOf, this.max * CEILING_FACTOR);
-    this.#enforceCeiling(stalled, pendingOf, this.#pendingCeilingBytes);
+    this.#enforceCeiling(stalled, unadmittedOf, this.ceilingBytes);
+    const pendingBytesMax = Math.min(this.max * PENDING_CEILING_FACTOR, this.pool.freeBytes * PENDING_POOL_SHARE);
+    this.#enforceCeiling(stalled, pendingOf, Math.max(pendingBytesMax, this.ceilingBytes));
   }
 
   #enforceCeiling(stalled: readonly Holder[], bytesOf: (holder: Holder) => number, ceilingBytes: number): void {

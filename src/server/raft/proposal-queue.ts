@@ -26,7 +26,7 @@ type Proposal = NormalProposal | { readonly id: bigint; readonly change: ConfCha
 
 /** Proposals share a message until it has this size. Peers drop messages beyond a count, whatever their size. */
 const BATCH_BYTES = 256 * 1024;
-/** Limits on the forwarded messages that are held during a leadership transfer. */
+/** Limits on the forwarded messages that are held. */
 const HELD_MAX = 4096;
 const HELD_BYTES_MAX = 64 * 1024 ** 2;
 /** Transient outcomes: the proposal is retried until it times out. */
@@ -42,6 +42,10 @@ export interface ProposalQueueDeps {
   readonly clock: Clock;
   readonly proposals: Proposals;
   readonly missedElections: MissedElections;
+  /** Whether the log has reached its share of the memory. Default: never. */
+  readonly isLogFull?: (() => boolean) | undefined;
+  /** The limit on pending proposals, which the held ones share. Default: none. */
+  readonly pendingBytesMax?: number | undefined;
 }
 
 export class ProposalQueue {
@@ -49,29 +53,40 @@ export class ProposalQueue {
   readonly #clock: Clock;
   readonly #proposals: Proposals;
   readonly #missedElections: MissedElections;
+  readonly #isLogFull: () => boolean;
+  readonly #pendingBytesMax: number;
   /** Bounded by the limit on pending proposals. */
   #queued: Proposal[] = [];
-  /** Forwarded proposals that arrived during a leadership transfer, which Raft would drop. */
+  /** Forwarded proposals that arrived during a leadership transfer, which Raft would drop, or while the log was full. */
   readonly #held: Message[] = [];
   #heldBytes = 0;
   #heldSinceMs = 0;
   #appliedTerm = 0;
 
-  constructor({ raft, clock, proposals, missedElections }: ProposalQueueDeps) {
+  constructor({ raft, clock, proposals, missedElections, isLogFull, pendingBytesMax }: ProposalQueueDeps) {
+    this.#isLogFull = isLogFull ?? (() => false);
+    this.#pendingBytesMax = pendingBytesMax ?? Infinity;
     this.#raft = raft;
     this.#clock = clock;
     this.#proposals = proposals;
     this.#missedElections = missedElections;
   }
 
+  get heldBytes(): number {
+    return this.#heldBytes;
+  }
+
   add(proposal: Proposal): void {
     this.#queued.push(proposal);
   }
 
-  /** Keeps a peer's proposal until the leadership transfer ends. Returns false if Raft should get the message now. */
+  /** Keeps a peer's proposal until Raft can take it. Returns false if Raft should get the message now. */
   hold(message: Message): boolean {
-    if (message.type !== MessageType.MsgProp || !this.#raft.isTransferring) return false;
-    if (this.#held.length >= HELD_MAX || this.#heldBytes >= HELD_BYTES_MAX) return false;
+    if (message.type !== MessageType.MsgProp) return false;
+    if (!this.#raft.isTransferring && !this.#isLogFull()) return false;
+    const bytesMax = Math.min(HELD_BYTES_MAX, this.#pendingBytesMax - this.#proposals.bytes);
+    // The proposal is dropped, and times out at the peer.
+    if (this.#held.length >= HELD_MAX || this.#heldBytes >= bytesMax) return true;
     if (this.#held.length === 0) this.#heldSinceMs = this.#clock.monotonicMs();
     this.#held.push(message);
     this.#heldBytes += payloadBytes(message.entries);
@@ -100,7 +115,11 @@ export class ProposalQueue {
   submit(): void {
     const raft = this.#raft;
     if (raft.leader === NONE || raft.isTransferring) return;
-    for (const message of this.#takeHeld()) raft.step(message);
+    while (this.#held.length > 0 && !this.#isLogFull()) {
+      const message = this.#held.shift() as Message;
+      this.#heldBytes -= payloadBytes(message.entries);
+      raft.step(message);
+    }
     if (this.#queued.length === 0) return;
     const queued = this.#queued;
     this.#queued = [];

@@ -49,7 +49,9 @@ export interface RaftNodeDeps {
   readonly waitingBytesMax: number;
   /** See WriteAdmissionDeps. */
   readonly windowBytes?: number | undefined;
-  readonly memoryBytes?: number | undefined;
+  readonly pendingBytesMax?: number | undefined;
+  /** Above this size of the in-memory log, new entries wait until earlier ones are applied. Default: no limit. */
+  readonly logBytesMax?: number | undefined;
 }
 
 /** Collaborators that depend on the node. They are constructed after it, and passed to start() or replay(). */
@@ -94,9 +96,12 @@ export class RaftNode {
   constructor(deps: RaftNodeDeps) {
     this.#deps = deps;
     this.#outbox = new Outbox((messages) => this.#send(messages));
-    this.#queue = new ProposalQueue({ ...deps, missedElections: this.#missedElections });
+    const isLogFull = (): boolean => this.#isLogFull();
+    this.#queue = new ProposalQueue({ ...deps, missedElections: this.#missedElections, isLogFull });
     this.admission = new WriteAdmission({
       ...deps,
+      isLogFull,
+      forwardedBytes: () => this.#queue.heldBytes,
       propose: (write) => this.#queue.add(write),
       unappliedEntries: () => this.commitIndex - (this.#partners?.applyLoop.appliedIndex ?? 0),
     });
@@ -271,6 +276,8 @@ export class RaftNode {
   step(message: Message): void {
     if (this.#stopped || this.#partners === undefined) return;
     this.#missedElections.noteMessage(message);
+    // The leader cannot know that this member applies slowly. It sends the entries again, as after a loss.
+    if (message.type === MessageType.MsgApp && message.entries.length > 0 && this.#isLogFull()) return;
     try {
       if (!this.#queue.hold(message)) this.#deps.raft.step(message);
     } catch (error) {
@@ -374,6 +381,13 @@ export class RaftNode {
     this.#reads.stop();
     this.#fastFailover.stop();
     this.#commitCoalescer.stop();
+  }
+
+  /** Only entries that will be applied without further ones can fill the log, so that waiting cannot deadlock. */
+  #isLogFull(): boolean {
+    const { raft, logBytesMax = Infinity } = this.#deps;
+    if (raft.logBytes <= logBytesMax || raft.awaitsSnapshot) return false;
+    return raft.appliedIndex < (this.isLeader ? raft.lastIndex : raft.committed);
   }
 
   #running(): RaftNodePartners {

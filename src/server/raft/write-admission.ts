@@ -15,6 +15,7 @@ import type { Command } from '#core/apply/command.ts';
 import { type EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Caller } from '../callers/caller.ts';
+import { AMPLE_MEMORY, URGENT_WRITES_FACTOR } from '../memory-plan.ts';
 import { type ApplyCost, ApplyCosts } from './apply-costs.ts';
 import { FairQueue } from './fair-queue.ts';
 import type { Proposals } from './proposals.ts';
@@ -24,15 +25,10 @@ import { WriteWindow } from './write-window.ts';
 const WRITE_OVERHEAD_BYTES = 1024;
 /** What a millisecond of applying costs. */
 const BYTES_PER_APPLY_MS = 25 * 1024;
-/** Beyond this much memory in pending proposals, connections with a queue are refused. */
-const PENDING_BYTES_MAX = 512 * 1024 ** 2;
-/** The limit is at most this share of the available memory. */
-const PENDING_MEMORY_SHARE = 1 / 4;
 /** The memory of a pending call, besides its request. */
 const CALL_BYTES = 2048;
-/** The limit is higher by these factors for other connections, and for requests that bypass the queues. */
+/** The limit is higher by this factor for connections without a queue. */
 const UNQUEUED_FACTOR = 1.125;
-const URGENT_FACTOR = 1.25;
 /** Nothing is admitted above this apply backlog. The window alone would not bound it, because timeouts free the window. */
 const UNAPPLIED_ENTRIES_MAX = 5000;
 /** Of a longer time without progress, only this much counts as queueing delay. */
@@ -63,8 +59,12 @@ export interface WriteAdmissionDeps {
   readonly proposals: Proposals;
   readonly propose: (write: Pick<Write, 'id' | 'data'>) => void;
   readonly unappliedEntries: () => number;
-  /** The memory that the process may use. Default: unlimited. */
-  readonly memoryBytes?: number | undefined;
+  /** Whether the log has reached its share of the memory. Default: never. */
+  readonly isLogFull?: (() => boolean) | undefined;
+  /** The size of the peers' proposals that wait here. Default: 0. */
+  readonly forwardedBytes?: (() => number) | undefined;
+  /** Beyond this much memory in pending proposals, connections with a queue are refused. Default: as with ample memory. */
+  readonly pendingBytesMax?: number | undefined;
   /** Overrides the smallest window, for tests with few clients. */
   readonly windowBytes?: number | undefined;
 }
@@ -83,7 +83,7 @@ export class WriteAdmission {
   constructor(deps: WriteAdmissionDeps) {
     this.#deps = deps;
     this.#window = new WriteWindow(() => deps.proposals.endedOffset, deps.windowBytes);
-    this.#pendingBytesMax = Math.min(PENDING_BYTES_MAX, (deps.memoryBytes ?? Infinity) * PENDING_MEMORY_SHARE);
+    this.#pendingBytesMax = deps.pendingBytesMax ?? AMPLE_MEMORY.pendingWritesBytes;
   }
 
   get queued(): number {
@@ -98,8 +98,9 @@ export class WriteAdmission {
   check(client: Caller | undefined): void {
     const { proposals, clock } = this.#deps;
     const hasQueue = client !== undefined && this.#queue.has(client.connection);
-    const factor = client === undefined ? URGENT_FACTOR : hasQueue ? 1 : UNQUEUED_FACTOR;
-    if (proposals.bytes + proposals.size * CALL_BYTES >= factor * this.#pendingBytesMax) throw this.#refuse();
+    const factor = client === undefined ? URGENT_WRITES_FACTOR : hasQueue ? 1 : UNQUEUED_FACTOR;
+    const pendingBytes = proposals.bytes + proposals.size * CALL_BYTES + (this.#deps.forwardedBytes?.() ?? 0);
+    if (pendingBytes >= factor * this.#pendingBytesMax) throw this.#refuse();
     // No queue moves while the member is far behind, so its delay says nothing about the connection.
     if (!hasQueue || this.#isFarBehind()) return;
     const delayMs = this.#queue.delayMs(client.connection, this.#serviceMs, this.#window.baseBytes);
@@ -158,7 +159,7 @@ export class WriteAdmission {
   }
 
   #isFarBehind(): boolean {
-    return this.#deps.unappliedEntries() > UNAPPLIED_ENTRIES_MAX;
+    return this.#deps.unappliedEntries() > UNAPPLIED_ENTRIES_MAX || this.#deps.isLogFull?.() === true;
   }
 
   #admitNext(nowMs: number): void {

@@ -11,6 +11,7 @@ import { SeededRandom } from '#core/base/random.ts';
 import { ReaderThreads } from '#adapters/workers/reader-threads.ts';
 import { decodeRangeResponse } from '#core/gen/rpc.ts';
 import type { RangeQuery } from '#core/mvcc/range.ts';
+import { AMPLE_MEMORY } from '#server/memory-plan.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
@@ -38,7 +39,7 @@ let threads: ReaderThreads;
 beforeEach(() => {
   dir = mkdtempSync(join(tmpdir(), 'quorate-threads-'));
   rig = new StoreRig(openSmallDatabase(join(dir, 'data.mdb'), 300_000));
-  threads = new ReaderThreads(lmdbOf(rig.backend), 2, silentLogger);
+  threads = new ReaderThreads(lmdbOf(rig.backend), 2, silentLogger, AMPLE_MEMORY.blockPoolBytes);
 });
 
 afterEach(async () => {
@@ -203,7 +204,7 @@ test('on EMFILE, reader threads decline each read with a warning, and accept rea
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
   await threads.stop();
-  threads = new ReaderThreads({ sharePages }, 2, logger);
+  threads = new ReaderThreads({ sharePages }, 2, logger, AMPLE_MEMORY.blockPoolBytes);
   await readyThread();
   isFull = true;
   const limits = { rowsMax: 10, withPrev: false };

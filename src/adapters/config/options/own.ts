@@ -79,7 +79,7 @@ export const OWN_OPTIONS = [
     type: 'int',
     default: '-1',
     support: 'supported',
-    help: 'Threads that read large ranges and watch history. 0 reads on the main thread, and also turns off the storage thread. -1 uses the CPU count minus one, limited to one per 256 MB of memory and to 8.',
+    help: 'Threads that read large ranges and watch history. 0 reads on the main thread, and also turns off the storage thread. -1 uses the CPU count minus one, limited to one per 256 MiB of memory after the first 256 MiB, and to 8.',
   },
   {
     name: 'scrub-interval',

@@ -92,6 +92,20 @@ describe('WatchStream, creating', () => {
     expect(stream.create({ k: 'a' }).map(summarize)).toEqual([{ ...REFUSED, '@': 1, cancelReason: reason }]);
   });
 
+  it('reports the memory of its watchers, and rejects a watcher while that memory is exhausted', () => {
+    const world = new World();
+    const reported: number[] = [];
+    const memory = { isExhausted: false, setWatchBytes: (bytes: number) => void reported.push(bytes) };
+    world.hub.memory = memory;
+    const stream = world.open();
+    stream.create({ k: 'a' });
+    memory.isExhausted = true;
+    const reason = 'etcdserver: too many requests';
+    expect(stream.create({ k: 'a' }).map(summarize)).toEqual([{ ...REFUSED, '@': 1, cancelReason: reason }]);
+    stream.cancel(0n);
+    expect(reported).toEqual([1025, 0]);
+  });
+
   it('sends created and then canceled for a compacted start revision, but accepts the compaction revision itself', () => {
     const world = new World();
     for (let i = 0; i < 9; i++) world.put('a');

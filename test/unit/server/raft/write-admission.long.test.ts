@@ -4,6 +4,7 @@ import { received } from '#core/apply/proposal.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { encodeCompactionRequest, encodePutRequest, encodeTxnRequest } from '#core/gen/rpc.ts';
 import { type Caller, SELF } from '#server/callers/caller.ts';
+import { planMemory } from '#server/memory-plan.ts';
 import { ApplyCosts } from '#server/raft/apply-costs.ts';
 import { Proposals } from '#server/raft/proposals.ts';
 import { WriteAdmission } from '#server/raft/write-admission.ts';
@@ -37,11 +38,11 @@ class Member {
   /** Time in which the member could have applied. */
   #spareMs = 0;
 
-  constructor(memoryBytes?: number) {
+  constructor(pendingBytesMax?: number) {
     this.admission = new WriteAdmission({
       clock: this.clock,
       proposals: this.proposals,
-      memoryBytes,
+      pendingBytesMax,
       unappliedEntries: () => this.unappliedEntries,
       propose: ({ id, data }) => {
         this.#linkFreeMs = Math.max(this.#linkFreeMs, this.clock.nowMs) + data.length / this.bytesPerMs;
@@ -171,14 +172,11 @@ describe('WriteAdmission', () => {
     expect([member.admission.refused, client.latenciesMs.length]).toEqual([0, 3000 * seconds]);
   });
 
-  it.each([
-    [192, 48],
-    [16_384, 512],
-  ])(
-    "with %d MiB of memory, refuses a connection's writes beyond %d MiB pending, but still admits another connection",
-    (memoryMiB, pendingMiB) => {
+  it.each([48, 512])(
+    "refuses a connection's writes beyond %d MiB pending, but still admits another connection",
+    (pendingMiB) => {
       const [flood, leases] = [clientOf('pods', 600, 1024 ** 2), clientOf('leases', 1, 500)];
-      new Member(memoryMiB * 1024 ** 2).run(1, flood, leases);
+      new Member(pendingMiB * 1024 ** 2).run(1, flood, leases);
       expect([flood.refused, leases.refused]).toEqual([600 - pendingMiB, 0]);
     },
   );
@@ -291,7 +289,7 @@ describe('WriteAdmission', () => {
     ['its leader', 15_000],
     ['its leader', 40_000],
   ])('refuses no write at 60 percent load after %s has paused for 2 s, with objects of %d bytes', (paused, bytes) => {
-    const member = new Member(1024 ** 3);
+    const member = new Member(planMemory({ availableBytes: 2 * 1024 ** 3, cpus: 2 }).pendingWritesBytes);
     const client = clientOf('pods', 1.5, bytes, { applyMs: 0.4, timeoutMs: 5000 });
     member.commitMs = 4;
     member.run(1000, client);

@@ -102,7 +102,7 @@ export class NodeRig {
   readonly activeSince = new Map<bigint, number>();
   outbox: Message[] = [];
 
-  constructor(id: bigint, voters: readonly bigint[], preVote = true) {
+  constructor(id: bigint, voters: readonly bigint[], preVote = true, logBytesMax = Infinity) {
     this.id = id;
     this.log = new HeldLog(this.clock);
     this.raft = new Raft({
@@ -140,6 +140,7 @@ export class NodeRig {
       tickMs: TICK_MS,
       readTimeoutMs: REQUEST_MS,
       waitingBytesMax: 1 << 20,
+      logBytesMax,
       onLogError: (error) => {
         throw error;
       },
@@ -245,9 +246,9 @@ export class ClusterRig {
   readonly cutOff = new Set<bigint>();
   readonly #inboxes = new Map<bigint, Message[]>();
 
-  constructor(count: number, { preVote = true } = {}) {
+  constructor(count: number, { preVote = true, logBytesMax = Infinity } = {}) {
     const ids = Array.from({ length: count }, (_, at) => BigInt(at + 1));
-    this.members = ids.map((id) => new NodeRig(id, ids, preVote));
+    this.members = ids.map((id) => new NodeRig(id, ids, preVote, logBytesMax));
   }
 
   member(id: number): NodeRig {

@@ -1,0 +1,61 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { AMPLE_MEMORY, planMemory } from '#server/memory-plan.ts';
+
+const MIB = 1024 ** 2;
+
+test('the consumers add up to the memory, and each limit fits into its consumer', () => {
+  const facts = fc.record({
+    availableBytes: fc.oneof(fc.integer({ min: 1, max: 4096 * MIB }), fc.integer({ min: 1, max: 1024 ** 4 })),
+    cpus: fc.integer({ min: 1, max: 256 }),
+    readerThreads: fc.option(fc.integer({ min: 0, max: 64 }), { nil: undefined }),
+    hasBackup: fc.boolean(),
+  });
+  fc.assert(
+    fc.property(facts, (given) => {
+      const { consumers, totalBytes, ...limits } = planMemory(given);
+      const entries = Object.values(consumers);
+      expect(entries.reduce((sum, bytes) => sum + bytes)).toBe(totalBytes);
+      expect(entries.every((bytes) => Number.isInteger(bytes) && bytes >= 0)).toBe(true);
+      expect(totalBytes).toBeGreaterThanOrEqual(given.availableBytes);
+      expect(limits.writeBufferBytes).toBeGreaterThan(MIB);
+      expect(consumers['raft-log']).toBeGreaterThan(limits.retainedLogBytes + 2 * limits.writeBufferBytes);
+      expect(consumers.clients).toBeGreaterThan(4 * limits.clientBudgetBytes);
+      // Otherwise large writes would be refused before they wait.
+      expect(limits.pendingWritesBytes).toBeGreaterThanOrEqual(limits.clientBudgetBytes);
+    }),
+  );
+});
+
+test.each([192, 256, 512, 2048])('%d MiB are enough for a member with a backup on any machine', (mib) => {
+  const availableBytes = mib * MIB;
+  for (const cpus of [1, 2, 64]) {
+    expect(planMemory({ availableBytes, cpus, hasBackup: true }).totalBytes).toBe(availableBytes);
+  }
+});
+
+test('a plan says how much memory is needed if there is too little', () => {
+  expect(planMemory({ availableBytes: 100 * MIB, cpus: 2 }).totalBytes).toBeGreaterThan(128 * MIB);
+  expect(planMemory({ availableBytes: 256 * MIB, cpus: 2, readerThreads: 8 }).totalBytes).toBeGreaterThan(512 * MIB);
+});
+
+test.each([
+  [256, 64, 0],
+  [512, 64, 1],
+  [2048, 64, 7],
+  [2048, 1, 0],
+  [65_536, 64, 8],
+])('%d MiB and %d CPUs allow %d reader threads', (mib, cpus, readerThreads) => {
+  const hasStorageThread = readerThreads > 0;
+  expect(planMemory({ availableBytes: mib * MIB, cpus })).toMatchObject({ readerThreads, hasStorageThread });
+});
+
+test('with ample memory, the limits stop growing', () => {
+  expect(AMPLE_MEMORY).toMatchObject({
+    writeBufferBytes: 96 * MIB,
+    retainedLogBytes: 16 * MIB,
+    inflightBytes: 32 * MIB,
+    pendingWritesBytes: 512 * MIB,
+    clientBudgetBytes: 256 * MIB,
+  });
+});
