@@ -1,9 +1,9 @@
 /** Verifies the database on a worker thread. Each check starts its own thread, because checks are rare. */
 import { setImmediate as nextIteration } from 'node:timers/promises';
-import { WorkerClient } from '../platform/worker-client.ts';
+import { WorkerClient, type CallOptions } from '../platform/worker-client.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import { runWithPauses } from '#core/ports/job.ts';
-import type { Finding, VerifyOptions } from '#core/ports/verifier.ts';
+import type { Finding, Verification, VerifyOptions } from '#core/ports/verifier.ts';
 import type { Verifier } from '#server/integrity/verifier.ts';
 import { Database } from '../storage/database/database.ts';
 import { findingOf, verifyFile } from '../storage/database/verify.ts';
@@ -19,6 +19,8 @@ export interface VerifyTask extends VerifyOptions {
 export interface VerifyApi {
   readonly request: VerifyTask;
   readonly result: Finding | undefined;
+  /** The thread reads no more pages of the database. */
+  readonly progress: 'unpinned';
 }
 
 /** Between two event-loop iterations, in which probes are answered. */
@@ -39,22 +41,31 @@ export const threadVerifier: Verifier = {
     } catch (error) {
       return { result: Promise.resolve(findingOf(error, false)), cancel: () => {} };
     }
-    if (shared === undefined) return undefined;
-    const abort = new AbortController();
-    return {
-      result: verifyInThread({ ...options, pages: shared.pages }, abort.signal).finally(shared.close),
-      cancel: () => abort.abort(new Error('the verification was cancelled')),
-    };
+    return shared && verifyShared(shared, options, file.countWrites());
   },
 };
 
-/** Checks a closed database without delaying the requests of a running member. */
-export function verifyFileInThread(path: string): Promise<Finding | undefined> {
-  return verifyInThread({ pages: path }, new AbortController().signal);
+function verifyShared({ pages, close }: SharedPages, options: VerifyOptions, writtenBytes: () => number): Verification {
+  const abort = new AbortController();
+  let isPinned = true;
+  const unpin = (): void => {
+    if (isPinned) close();
+    isPinned = false;
+  };
+  return {
+    result: verifyInThread({ ...options, pages }, { signal: abort.signal, onProgress: unpin }).finally(unpin),
+    cancel: () => abort.abort(new Error('the verification was cancelled')),
+    writtenBytes: () => (isPinned ? writtenBytes() : 0),
+  };
 }
 
-async function verifyInThread(task: VerifyTask, signal: AbortSignal): Promise<Finding | undefined> {
+/** Checks a closed database without delaying the requests of a running member. */
+export function verifyFileInThread(path: string): Promise<Finding | undefined> {
+  return verifyInThread({ pages: path });
+}
+
+async function verifyInThread(task: VerifyTask, options?: CallOptions<VerifyApi>): Promise<Finding | undefined> {
   const url = workerUrl(import.meta.url, './verify-worker.ts');
   const thread = new WorkerClient<VerifyApi>(url, { name: 'scrub', headroomBytes: HEADROOM_BYTES });
-  return await thread.callOnce(task, { signal });
+  return await thread.callOnce(task, options);
 }

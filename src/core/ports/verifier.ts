@@ -14,6 +14,8 @@ export interface Finding {
 export interface VerifyOptions {
   /** Default: no limit. */
   readonly bytesPerSecond?: number | undefined;
+  /** Multiplies that rate for the database, which is pinned while it is read. Default: 1. */
+  readonly speedUp?: number | undefined;
   /** The WAL to check after the database. It may be in use. Default: none. */
   readonly wal?: { readonly dir: string; readonly segmentBytes: number | undefined } | undefined;
 }
@@ -24,4 +26,6 @@ export interface Verification {
   readonly result: Promise<Finding | undefined>;
   /** Makes `result` reject soon. */
   cancel(): void;
+  /** About how many bytes of pages later commits have taken while the check pins its own. 0 once it no longer does. */
+  writtenBytes?(): number;
 }

@@ -70,9 +70,7 @@ function integrityFiles({ deps, state, consensus }: EarlierSteps): IntegrityFile
   return {
     repairs,
     endRejoining: () => consensus.rejoining.look(),
-    beginVerification:
-      verifier &&
-      ((bytesPerSecond) => verifier.begin(backend, bytesPerSecond === undefined ? {} : { bytesPerSecond, wal })),
+    beginVerification: verifier && ((pace) => verifier.begin(backend, pace === undefined ? {} : { ...pace, wal })),
     onVerified: () => state.runMark.verified(),
     readsNewFile: (file) => readsNewFile(directory, file),
     readsWal: async () => {

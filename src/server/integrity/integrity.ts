@@ -17,7 +17,7 @@ import type { ApplyDigests } from './apply-digests.ts';
 import { DivergenceCheck } from './divergence-check.ts';
 import { sendNote, type ReceivedNote } from '../peers/notes.ts';
 import type { PeerSources } from './peer-sources.ts';
-import { Scrubber, type ScrubOptions } from './scrubber.ts';
+import { Scrubber, type ScrubOptions, type ScrubPace } from './scrubber.ts';
 import { UnreadableWatch } from './unreadable-watch.ts';
 
 /** The first request for a state waits this long for the connections to the peers. */
@@ -47,7 +47,7 @@ export interface IntegrityFiles {
   /** Removes the marker of a member that has caught up. */
   readonly endRejoining: () => void;
   /** See ScrubberDeps.begin. undefined: the files are not scrubbed. */
-  readonly beginVerification: ((bytesPerSecond: number | undefined) => Verification | undefined) | undefined;
+  readonly beginVerification: ((pace: ScrubPace | undefined) => Verification | undefined) | undefined;
   readonly onVerified: () => void;
   /** Whether the storage that holds `file` reads a newly written file. */
   readonly readsNewFile: (file: Finding['file']) => boolean;
@@ -120,8 +120,9 @@ export class Integrity {
     this.scrubber = new Scrubber(options.scrub, {
       clock,
       logger,
-      begin: (bytesPerSecond) => this.#beginVerification(bytesPerSecond),
+      begin: (pace) => this.#beginVerification(pace),
       fileBytes: () => backend.sizeBytes(),
+      usedBytes: () => backend.sizeInUseBytes(),
       spareBytes: () => volumes?.spareBytes ?? Infinity,
       onFinding: (finding) => this.#reportFinding(finding),
       onPassed: () => {
@@ -309,10 +310,10 @@ export class Integrity {
     }
   }
 
-  #beginVerification(bytesPerSecond: number | undefined): Verification | undefined {
+  #beginVerification(pace: ScrubPace | undefined): Verification | undefined {
     const { isDamaged, isStalled } = this.#deps.status();
     // Opening a file on a stalled disk would block this thread.
-    return isDamaged || isStalled ? undefined : this.#deps.files.beginVerification?.(bytesPerSecond);
+    return isDamaged || isStalled ? undefined : this.#deps.files.beginVerification?.(pace);
   }
 
   /** A cluster member restarts only if its start can repair the file. Otherwise it would be missing from the quorum. */

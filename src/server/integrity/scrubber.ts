@@ -1,8 +1,12 @@
 /**
  * Verifies the database and the WAL in the background, so that damage is found while other copies of the data exist.
  *
- * A pass pins a commit, so the database file grows by what is written meanwhile, and it does not shrink afterwards. A
- * pass therefore yields long before the volume is full.
+ * A pass pins a commit, so LMDB cannot reuse the pages that later commits replace, and the file does not shrink
+ * afterwards. Two rules limit that:
+ *
+ * - Once the writes exceed an allowance, the pass restarts on the newest commit at a higher speed. Unlike a pass that
+ *   speeds up in place, this frees the pinned pages, and gets a thread whose priority has not been lowered.
+ * - A pass yields long before the volume is full.
  */
 import { messageOf } from '#core/base/thrown.ts';
 import type { Clock } from '#core/ports/clock.ts';
@@ -20,6 +24,19 @@ const RETRY_MS_MAX = 30 * 60_000;
 const SPACE_POLL_MS = 100;
 /** Spare space that no pass takes. It covers the next WAL segment, and the writes until a cancelled pass has ended. */
 const MARGIN_BYTES = 128 * 1024 ** 2;
+/** Factors of the configured rate. The last attempt is never restarted, so that a pass completes under any load. */
+const SPEED_UPS: readonly number[] = [1, 4, Infinity];
+/** An attempt allows for the largest of: these bytes of writes, a share of the used pages, and a share of the free ones. */
+const ALLOWANCE_BYTES_MIN = 32 * 1024 ** 2;
+const ALLOWANCE_USED_SHARE = 1 / 8;
+/** Below 1, or each pass would outgrow the free pages that the one before has left. */
+const ALLOWANCE_FREE_SHARE = 1 / 2;
+
+/** See VerifyOptions. */
+export interface ScrubPace {
+  readonly bytesPerSecond: number;
+  readonly speedUp: number;
+}
 
 export interface ScrubOptions {
   /** From the end of one pass to the start of the next. 0: no passes, except on demand. */
@@ -30,10 +47,11 @@ export interface ScrubOptions {
 export interface ScrubberDeps {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Starts a pass, which pins a commit. Without a rate, it omits the WAL. undefined: that is not possible at this instant. */
-  readonly begin: (bytesPerSecond: number | undefined) => Verification | undefined;
+  /** Starts a pass, which pins a commit. Without a pace, it omits the WAL. undefined: that is not possible at this instant. */
+  readonly begin: (pace: ScrubPace | undefined) => Verification | undefined;
   /** The size of the database's file. */
   readonly fileBytes: () => number;
+  readonly usedBytes: () => number;
   /** See VolumeGuard.spareBytes. */
   readonly spareBytes: () => number;
   readonly onFinding: (finding: Finding) => void;
@@ -114,13 +132,13 @@ export class Scrubber {
   }
 
   async #pass(bytesPerSecond: number | undefined): Promise<'sound' | 'damaged' | 'busy' | 'failed'> {
-    const { clock, logger, begin, onFinding, onPassed } = this.#deps;
+    const { clock, logger, onFinding, onPassed } = this.#deps;
     const startMs = clock.monotonicMs();
     let finding: Finding | undefined;
     try {
-      const pass = this.#isStopped ? undefined : begin(bytesPerSecond);
-      if (pass === undefined) return 'busy';
-      finding = await this.#resultOf(pass);
+      const result = await this.#verify(bytesPerSecond);
+      if (result === 'busy') return 'busy';
+      finding = result;
     } catch (error) {
       if (!this.#isStopped) logger.warn('a scrub did not complete', { error: messageOf(error) });
       return 'failed';
@@ -138,10 +156,33 @@ export class Scrubber {
     return 'sound';
   }
 
-  /** Cancels the pass once it has taken half of the spare space above the margin. */
-  async #resultOf(pass: Verification): Promise<Finding | undefined> {
+  async #verify(bytesPerSecond: number | undefined): Promise<Finding | undefined | 'busy'> {
+    const { logger, begin } = this.#deps;
+    for (let attempt = 0; ; attempt++) {
+      const speedUp = SPEED_UPS[attempt] ?? Infinity;
+      const pace = bytesPerSecond === undefined ? undefined : { bytesPerSecond, speedUp };
+      const pass = this.#isStopped ? undefined : begin(pace);
+      if (pass === undefined) return 'busy';
+      const allowanceBytes = pace === undefined || speedUp === Infinity ? Infinity : this.#allowanceBytes();
+      const result = await this.#resultOf(pass, allowanceBytes);
+      if (result !== 'outpaced') return result;
+      logger.info('restarting a scrub at a higher rate, because writes would grow the database file', {
+        'allowance-bytes': allowanceBytes,
+      });
+    }
+  }
+
+  #allowanceBytes(): number {
+    const usedBytes = this.#deps.usedBytes();
+    const freeBytes = this.#deps.fileBytes() - usedBytes;
+    return Math.ceil(Math.max(ALLOWANCE_BYTES_MIN, usedBytes * ALLOWANCE_USED_SHARE, freeBytes * ALLOWANCE_FREE_SHARE));
+  }
+
+  /** Cancels the pass once it has taken half of the spare space above the margin, or the writes exceed the allowance. */
+  async #resultOf(pass: Verification, allowanceBytes: number): Promise<Finding | undefined | 'outpaced'> {
     const { clock, logger, fileBytes, spareBytes } = this.#deps;
     const startBytes = fileBytes();
+    let isOutpaced = false;
     const poll = (): void => {
       const [bytes, spare] = [fileBytes(), spareBytes()];
       // After a defragmentation, the pass keeps all of the former file.
@@ -150,12 +191,18 @@ export class Scrubber {
       if (spare === -Infinity || takenBytes > Math.max(0, spare - MARGIN_BYTES)) {
         logger.warn('cancelling a scrub, because the volume has too little free space', { 'taken-bytes': takenBytes });
         pass.cancel();
+      } else if ((pass.writtenBytes?.() ?? 0) > allowanceBytes) {
+        isOutpaced = true;
+        pass.cancel();
       } else cancelPoll = clock.after(SPACE_POLL_MS, poll);
     };
     let cancelPoll = clock.after(SPACE_POLL_MS, poll);
     this.#running.add(pass);
     try {
       return await pass.result;
+    } catch (error) {
+      if (isOutpaced) return 'outpaced';
+      throw error;
     } finally {
       this.#running.delete(pass);
       cancelPoll();

@@ -11,8 +11,8 @@ export interface Verifier {
   /** Checks a closed database. Resolves to the first finding, if any. Rejects soon after an abort. */
   verifyFile(path: string, signal?: AbortSignal): Promise<Finding | undefined>;
   /**
-   * Checks the backend's newest commit, which stays pinned until the result has settled. undefined: that is not possible
-   * at this instant.
+   * Checks the backend's newest commit, which stays pinned until the database has been read. undefined: that is not
+   * possible at this instant.
    */
   begin(backend: StoredBackend, options: VerifyOptions): Verification | undefined;
 }

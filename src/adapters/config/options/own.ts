@@ -93,7 +93,7 @@ export const OWN_OPTIONS = [
     type: 'uint',
     default: '32',
     support: 'supported',
-    help: 'Megabytes per second that a background verification reads.',
+    help: 'Megabytes per second that a background verification reads. It reads the database faster if writes would otherwise grow the file.',
   },
   {
     name: 'bootstrap-configmap',

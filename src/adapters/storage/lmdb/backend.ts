@@ -147,6 +147,14 @@ export class LmdbBackend implements StoredBackend {
     return sharePages(this.#options.path, this.#file, () => this.view());
   }
 
+  /** Returns a function that estimates the bytes of the pages written to the current file since this call. */
+  countWrites(): () => number {
+    const environment = this.#environment;
+    const { writtenBytes, usage } = environment;
+    // The estimate is too low for scattered changes, and the growth misses the free pages that were reused.
+    return () => Math.max(environment.writtenBytes - writtenBytes, environment.usage.endBytes - usage.endBytes);
+  }
+
   /** As sharePages(), but without a system call, which might hang. The other thread finds the commit itself. */
   pinFile(): { readonly pinned: PinnedFile; readonly close: () => void } {
     const view = this.view();

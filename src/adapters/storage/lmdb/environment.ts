@@ -6,7 +6,7 @@ import { ALL_TABLES, isDataTable } from '#core/mvcc/backend.ts';
 import type { Table } from '#core/mvcc/backend.ts';
 import { fittingMapBytes } from './address-space.ts';
 import { openFailure } from './failures.ts';
-import { FileReserve, type FileUsage } from './file-reserve.ts';
+import { FileReserve, estimatedBytes, type FileUsage } from './file-reserve.ts';
 import {
   DBI_CREATE,
   ENV_NO_SUBDIR,
@@ -50,6 +50,8 @@ export interface EnvironmentUsage extends FileUsage {
 }
 
 export class Environment {
+  /** An estimate of the pages that the commits since the opening have written. */
+  writtenBytes = 0;
   readonly #env: NativeEnv;
   /** For the reserve and the storage thread. It stays open as long as a read transaction is. */
   readonly fd: number;
@@ -116,6 +118,7 @@ export class Environment {
   write(instructions: WriteInstructions, done: (error: Error | undefined) => void): void {
     const { rowBytes, largeValues } = instructions;
     const commit = { rowBytes, largeValues, oldestReadTxn: Math.min(this.#usage.txn, ...this.#activeTxns.values()) };
+    this.writtenBytes += estimatedBytes(commit, this.#usage.pageBytes);
     this.#reserve.prepare(this.#usage, commit).then(() => this.#run(instructions, done), done);
   }
 

@@ -123,7 +123,7 @@ export class FileReserve {
   }
 }
 
-function estimatedBytes({ rowBytes }: PlannedCommit, pageBytes: number): number {
+export function estimatedBytes({ rowBytes }: PlannedCommit, pageBytes: number): number {
   return rowBytes * ROW_FACTOR + TREE_PAGES * pageBytes;
 }
 

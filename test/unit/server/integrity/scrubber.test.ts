@@ -2,7 +2,7 @@ import { setImmediate as settle } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { silentLogger as logger } from '#core/ports/logger.ts';
 import type { Verification } from '#core/ports/verifier.ts';
-import { Scrubber } from '#server/integrity/scrubber.ts';
+import { Scrubber, type ScrubPace } from '#server/integrity/scrubber.ts';
 import { VolumeGuard } from '#server/state/volume-guard.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
@@ -11,8 +11,9 @@ const MB = 1024 ** 2;
 /** A scrubber on a volume of 10 GB. Its passes run until they are cancelled or completed. */
 function scrubberWith(freeBytes: number, keys = 0) {
   const clock = new ManualClock();
-  const disk = { freeBytes, totalBytes: 10_000 * MB, fileBytes: 1000 * MB };
-  const pass = { begun: 0, isRunning: false, complete: (): void => {} };
+  const disk = { freeBytes, totalBytes: 10_000 * MB, fileBytes: 1000 * MB, usedBytes: 1000 * MB };
+  const pass = { begun: 0, isRunning: false, complete: (): void => {}, writtenBytes: 0 };
+  const speedUps: (number | undefined)[] = [];
   const guard = new VolumeGuard({
     clock,
     logger,
@@ -21,19 +22,29 @@ function scrubberWith(freeBytes: number, keys = 0) {
     liveKeys: () => ({ count: keys, bytes: 60 * keys }),
     reusableBytes: () => 0,
   });
-  const begin = (): Verification => {
+  const begin = (pace: ScrubPace | undefined): Verification => {
+    speedUps.push(pace?.speedUp);
+    pass.writtenBytes = 0;
     const { promise, resolve, reject } = Promise.withResolvers<undefined>();
     Object.assign(pass, { begun: pass.begun + 1, isRunning: true, complete: () => resolve(undefined) });
-    return { result: promise.finally(() => (pass.isRunning = false)), cancel: () => reject(new Error('cancelled')) };
+    return {
+      result: promise.finally(() => (pass.isRunning = false)),
+      cancel: () => reject(new Error('cancelled')),
+      writtenBytes: () => pass.writtenBytes,
+    };
   };
-  const sizes = { fileBytes: () => disk.fileBytes, spareBytes: () => guard.spareBytes };
+  const sizes = {
+    fileBytes: () => disk.fileBytes,
+    usedBytes: () => disk.usedBytes,
+    spareBytes: () => guard.spareBytes,
+  };
   const deps = { clock, logger, begin, ...sizes, onFinding: () => {}, onPassed: () => {} };
   const scrubber = new Scrubber({ intervalMs: 3_600_000, bytesPerSecond: 1 }, deps);
   const advance = async (ms: number): Promise<void> => {
     clock.advance(ms);
     await settle();
   };
-  return { scrubber, guard, disk, pass, advance };
+  return { scrubber, guard, disk, pass, speedUps, advance };
 }
 
 test('a scheduled scrub does not start on a nearly full volume, and counts the skipped attempts until one completes', async () => {
@@ -78,3 +89,37 @@ test.each(['grows', 'is defragmented', 'cannot be written'])(
     expect(await isVerified).toBe(false);
   },
 );
+
+test.each([
+  [40, 40, 32],
+  [1000, 1000, 125],
+  [1000, 400, 300],
+])(
+  'in a file of %i MB with %i MB in use, a scrub restarts at a higher rate after %i MB of writes',
+  async (file, used, allowed) => {
+    const { scrubber, disk, pass, speedUps, advance } = scrubberWith(5000 * MB);
+    Object.assign(disk, { fileBytes: file * MB, usedBytes: used * MB });
+    scrubber.trigger();
+    pass.writtenBytes = allowed * MB;
+    await advance(1000);
+    expect(speedUps).toEqual([1]);
+    pass.writtenBytes++;
+    await advance(100);
+    expect(speedUps).toEqual([1, 4]);
+  },
+);
+
+test('a scrub completes under any load, counts only then, and the next one begins at the configured rate', async () => {
+  const { scrubber, pass, speedUps, advance } = scrubberWith(5000 * MB);
+  scrubber.trigger();
+  for (let step = 0; step < 10; step++) {
+    pass.writtenBytes += 1000 * MB;
+    await advance(100);
+  }
+  expect([scrubber.passes, scrubber.incompleteAttempts]).toEqual([0, 0]);
+  pass.complete();
+  await settle();
+  expect(scrubber.passes).toBe(1);
+  await advance(3_600_000);
+  expect(speedUps).toEqual([1, 4, Infinity, 1]);
+});
