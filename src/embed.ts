@@ -38,6 +38,7 @@ import type { RootLogger } from '#adapters/observability/logger.ts';
 import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
 import { registerProcessMetrics } from '#adapters/observability/process-metrics.ts';
 import { NameLookup } from '#adapters/peer/name-lookup.ts';
+import { limitGarbage } from '#adapters/platform/garbage-limit.ts';
 import { flockHolder } from '#adapters/platform/flock-holder.ts';
 import { availableMemoryBytes, memoryLimitBytes } from '#adapters/platform/memory-limit.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
@@ -68,6 +69,8 @@ export interface StartParts {
   readonly onFatal: (what: string, error: Error) => void;
   /** Exceptions in the member's timers and state machines are reported to onFatal. Default: they reach the process. */
   readonly catchesExceptions?: boolean | undefined;
+  /** The process runs only this server, which may therefore force garbage collections when memory is short. */
+  readonly ownsProcess?: boolean | undefined;
   /** Cancels the start, which then rejects with the signal's reason. It has no effect once the start has resolved. */
   readonly signal?: AbortSignal | undefined;
   /** Called at most once, when the member has found damaged data. The next start repairs it. Default: onFatal is called. */
@@ -135,6 +138,11 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   const { lookup } = names;
   const tls = await secureEndpoints(config, { clock, logger, lookup });
   const { held, refusals } = clientLimits(clock, logger, registry, memory);
+  if (deps.ownsProcess === true) {
+    const { check, stop } = limitGarbage(clock, memory);
+    held.onTurnover = check;
+    scope.defer(stop);
+  }
   const limits = { refusals, pool: held.pool };
   const listeners = scope.own(await Listeners.bind(config, tls.client, logger.child('listener'), limits));
   const transport = await transportClass(deps.transport ?? 'h2');

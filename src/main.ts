@@ -130,6 +130,7 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
       onDamage,
       onRunMark,
       configFile,
+      ownsProcess: true,
       transport: transportName(),
     });
   } catch (error) {

@@ -72,6 +72,8 @@ export interface MemoryPlan {
   readonly inflightBytes: number;
   /** Beyond this much memory in pending proposals, writes are refused. */
   readonly pendingWritesBytes: number;
+  /** Beyond this many undelivered bytes in all watch streams, each stream may hold only a little. */
+  readonly watchBacklogBytes: number;
   /** The budget for requests and responses in progress, while connections and watches leave enough of `clients`. */
   readonly clientBudgetBytes: number;
 }
@@ -118,6 +120,7 @@ export function planMemory({ availableBytes, cpus, readerThreads, hasBackup = fa
     retainedLogBytes,
     inflightBytes: share(workingBytes, 1 / 32, 32),
     pendingWritesBytes,
+    watchBacklogBytes: share(workingBytes, 1 / 16, 256),
     clientBudgetBytes: share(workingBytes, 1 / 8, 256),
   };
 }

@@ -6,7 +6,10 @@ export class RequestMemory implements Holder {
   readonly #end: () => void;
   #heldBytes = 0;
   #releasedBytes = 0;
+  #uploadBytes = 0;
   #isOver = false;
+  pendingBytes = 0;
+  isPaused = false;
   /** Set for the response of a large read: see Holder.admittedBytes. */
   isAdmitted = false;
 
@@ -37,8 +40,51 @@ export class RequestMemory implements Holder {
     this.#budget.changed(byBytes);
   }
 
+  /** Raises the memory use to `bytes` once the budget allows it. Resolves to false if the request must be refused. */
+  async reserve(bytes: number, signal: AbortSignal): Promise<boolean> {
+    const { requests } = this.#budget;
+    const take = (): void => {
+      this.#uploadBytes = bytes;
+      requests.uploadChanged(bytes);
+      this.changed(bytes - this.#heldBytes);
+    };
+    if (this.#isOver) return false;
+    const verdict = requests.decide(bytes, true);
+    if (verdict === 'admit') take();
+    if (verdict !== 'wait') return verdict === 'admit';
+    this.isPaused = true;
+    return new Promise((resolve) => {
+      const done = (isAdmitted: boolean): void => {
+        this.isPaused = false;
+        if (isAdmitted) take();
+        resolve(isAdmitted);
+      };
+      requests.wait({ bytes, connection: this, isGone: () => this.#isOver || signal.aborted, done });
+    });
+  }
+
+  /** Records that a part of the reserved body has arrived. */
+  noteProgress(bytes: number): void {
+    this.#releasedBytes += bytes;
+  }
+
+  /** The request is complete, and waits for the server. */
+  complete(): void {
+    this.#endUpload();
+    this.pendingBytes = this.#heldBytes;
+    this.#budget.pendingChanged(this.pendingBytes);
+  }
+
+  #endUpload(): void {
+    this.#budget.requests.uploadChanged(-this.#uploadBytes);
+    this.#uploadBytes = 0;
+  }
+
   over(): void {
     if (this.#isOver) return;
+    this.#endUpload();
+    this.#budget.pendingChanged(-this.pendingBytes);
+    this.pendingBytes = 0;
     this.changed(-this.#heldBytes);
     this.#isOver = true;
     this.#budget.leave(this);

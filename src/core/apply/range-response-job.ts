@@ -8,6 +8,9 @@ import type { RangeJob } from '../mvcc/range-job.ts';
 import type { Job } from '../ports/job.ts';
 import { RangeBlocksBuilder } from './range-response-builder.ts';
 
+/** A step ends after about this much of the response, so that the caller can bound its memory. */
+const STEP_BYTES = 1024 ** 2;
+
 /** A job that reports how much memory its response uses so far. */
 export interface ResponseJob<T> extends Job<T> {
   readonly heldBytes: number;
@@ -47,7 +50,8 @@ export class RangeResponseJob<Builder extends ValueVisitor & { readonly heldByte
   }
 
   step(units: number): boolean {
-    return this.#range.step(units);
+    const bytesMax = this.builder.heldBytes + STEP_BYTES;
+    return this.#range.step(units, () => this.builder.heldBytes > bytesMax);
   }
 
   result(): RangeResult<Builder> {

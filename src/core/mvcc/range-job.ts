@@ -53,6 +53,8 @@ function rangeOneKey(source: RangeSource, query: RangeQuery, visitor: ValueVisit
   return { kvs: [kv], count: 1, more: false, revision };
 }
 
+const UNITS_PER_CHECK = 4;
+
 export interface RangeOptions {
   /** Receives the KeyValues one by one, without copies, instead of the result. */
   readonly visitor?: KeyValueTaker | undefined;
@@ -102,12 +104,15 @@ export class RangeJob implements Job<RangeResult> {
     return this.#selection.heldBytes;
   }
 
-  step(units: number): boolean {
+  /** The step also ends once `isEnough` returns true, because a unit's value may have any size. */
+  step(units: number, isEnough?: () => boolean): boolean {
     const reader = this.#snapshot ?? this.#source.reader;
     if (this.#phase === 'start') this.#start(reader);
     let left = units;
-    if (this.#phase === 'scan') left -= this.#scanSome(left, reader);
-    while (left > 0 && this.#phase === 'remaining') left -= this.#workSome(left, reader);
+    if (this.#phase === 'scan') left -= this.#scanSome(left, reader, isEnough);
+    while (left > 0 && this.#phase === 'remaining' && isEnough?.() !== true) {
+      left -= this.#workSome(isEnough === undefined ? left : Math.min(left, UNITS_PER_CHECK), reader);
+    }
     if (this.#phase === 'done') return true;
     if (this.#snapshot === undefined) this.#pin();
     return false;
@@ -159,10 +164,11 @@ export class RangeJob implements Job<RangeResult> {
   }
 
   /** Returns the units of work that it did. */
-  #scanSome(units: number, reader: Reader): number {
+  #scanSome(units: number, reader: Reader, isEnough: (() => boolean) | undefined): number {
     const scan = must(this.#scan, 'scan');
     const selection = this.#selection;
     for (let done = 1; done <= units; done++) {
+      if (done % UNITS_PER_CHECK === 0 && isEnough?.() === true) break;
       const step = scan.advance();
       if (step === DEAD) continue;
       if (step !== END) {

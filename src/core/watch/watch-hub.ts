@@ -88,6 +88,8 @@ export interface WatchHubStats {
 export interface WatchMemory {
   /** Whether further watches must be refused. */
   readonly isExhausted: boolean;
+  /** Whether undelivered responses fill their budget. Streams with a backlog then stall, and none catches up. */
+  readonly isShort: boolean;
   setWatchBytes(bytes: number): void;
 }
 
@@ -114,6 +116,8 @@ export class WatchHub {
   #currentRev: number;
   #backlogBytes = 0;
   #pendingEvents = 0;
+  /** A stream has become full for lack of memory. Its backlog may be too small for a drain notification. */
+  #hasSqueezed = false;
   #missedValueBytes = 0;
   /** True during a delivery, when the sets that it iterates over must not change. */
   #busy = false;
@@ -214,6 +218,17 @@ export class WatchHub {
   catchUp(unitsMax: number): boolean {
     this.#run(() => this.#catchUp.slice(unitsMax, this.#currentRev), false);
     return this.behind && !this.#catchUp.isWaiting;
+  }
+
+  /**
+   * Call before catchUp. Returns whether watchers wait for memory. If so, call catchUp only for owesHistory, and check
+   * again after a pause.
+   */
+  checkMemory(): boolean {
+    const isShort = this.memory?.isShort === true;
+    if (this.#hasSqueezed) for (const stream of this.#streams) stream.drained();
+    this.#hasSqueezed &&= isShort;
+    return isShort && (this.#hasSqueezed || this.behind);
   }
 
   /** Call once per progress-notify interval. Sends progress notifications to idle watchers that asked for them. */
@@ -318,6 +333,12 @@ export class WatchHub {
       backlogged: this.backlogged,
       watchersMax: this.#options.watchersMax,
       keyBytesMax: this.#options.keyBytesMax,
+      mustSqueeze: () => {
+        if (this.memory?.isShort !== true) return false;
+        if (!this.#hasSqueezed) this.#wake();
+        this.#hasSqueezed = true;
+        return true;
+      },
       isOutOfMemory: () => this.memory?.isExhausted === true,
       watchersChanged: () => this.memory?.setWatchBytes(this.#registry.size * WATCHER_BYTES + this.#registry.keyBytes),
       run: (operation) => this.#run(operation),

@@ -17,6 +17,8 @@ export interface StreamHost {
   readonly backlogged: BackloggedStreams;
   readonly watchersMax: number;
   readonly keyBytesMax: number;
+  /** Whether a stream above SQUEEZED_BYTES_MAX is full. If so, the hub calls drained() until memory is available. */
+  mustSqueeze(): boolean;
   isOutOfMemory(): boolean;
   /** Call after watchers were created or closed. */
   watchersChanged(): void;
@@ -31,6 +33,9 @@ export interface StreamHost {
 /** WatchCreateRequest.FilterType. */
 const FILTER_NOPUT = 0;
 const FILTER_NODELETE = 1;
+
+/** The limit on a stream's backlog while memory is short. */
+const SQUEEZED_BYTES_MAX = 16 * 1024;
 
 const ZERO_KEY = new Uint8Array(1);
 
@@ -214,7 +219,7 @@ export class WatchStream implements WatcherStream, SendingStream {
     else this.#sink.sendSegments(response.segments);
     this.#account();
     if (this.#backlogBytes > BACKLOG_BYTES_MIN) this.#host.backlogged.add(this);
-    if (this.#backlogBytes > this.#host.streamBacklogBytesMax()) this.#full = true;
+    if (this.#backlogBytes > this.#host.streamBacklogBytesMax() || this.#isSqueezed()) this.#full = true;
   }
 
   /** Checks the sink's backlog. Once it has drained enough, the stalled watchers start to catch up. */
@@ -225,9 +230,13 @@ export class WatchStream implements WatcherStream, SendingStream {
       this.#host.backlogChanged(0, -this.#pendingEvents);
       this.#pendingEvents = 0;
     }
-    if (!this.#full || this.#backlogBytes > this.#host.streamBacklogBytesMax() / 2) return;
+    if (!this.#full || this.#backlogBytes > this.#host.streamBacklogBytesMax() / 2 || this.#isSqueezed()) return;
     this.#full = false;
     for (const watcher of this.stalled) this.#host.registry.toUnsynced(watcher, watcher.nextRev);
+  }
+
+  #isSqueezed(): boolean {
+    return this.#backlogBytes > SQUEEZED_BYTES_MAX && this.#host.mustSqueeze();
   }
 
   #account(): void {

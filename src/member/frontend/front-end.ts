@@ -43,6 +43,7 @@ import type { ListBackup } from '../wiring/backup-overview.ts';
 import { addDebugEndpoints } from './debug-endpoints.ts';
 import type { RunningDashboard } from './dashboard.ts';
 import { ServerHealth } from './health.ts';
+import { shareWithWatches } from './client-limits.ts';
 import { HttpOnlyServer } from './http-only-server.ts';
 import { LazyGateway } from './json-gateway.ts';
 import { ReadDurations } from '../wiring/metrics/request-durations.ts';
@@ -92,7 +93,7 @@ export class FrontEnd {
   constructor(deps: FrontEndDeps) {
     const { member, monitoring, config, held, clock, logger, transport, refusals } = deps;
     this.#member = member;
-    member.hub.memory = held.pool;
+    shareWithWatches(held, member.hub);
     this.usage = new UsageMonitor(member.server, config.prefixQuotas, config.kubernetesPrefixes);
     const kv = makeKv(deps, makeQuotas(deps, this.usage));
     const source = new ServerHealth(member.server, kv, () => member.status());

@@ -22,6 +22,7 @@ import type { Server, ServerCore } from '../core.ts';
 import type { MemoryBudget } from '../callers/memory-budget.ts';
 import type { PrefixQuotas } from '../usage/prefix-quotas.ts';
 import { earlyOffloadKeys, readInWorker } from './worker-ranges.ts';
+import { KeyReads } from './key-reads.ts';
 import { LargeReads } from './large-reads.ts';
 import { MeasuredReads, type ReadDurations } from './measured-reads.ts';
 import { rangeStream } from './range-stream.ts';
@@ -56,6 +57,7 @@ export class KvApi {
   readonly #compactor: Compactor;
   readonly #reads: MeasuredReads;
   readonly #large: LargeReads;
+  readonly #keyReads: KeyReads;
   readonly #budget: MemoryBudget;
   readonly #shared: SharedRanges;
   readonly #singleKeyResponse = new SingleKeyResponse();
@@ -66,6 +68,7 @@ export class KvApi {
     this.#reads = new MeasuredReads(deps.clock, durations);
     this.#compactor = compactor;
     this.#large = new LargeReads(deps.jobs, held, deps.clock);
+    this.#keyReads = new KeyReads(deps.jobs, held, deps.clock);
     this.#budget = held;
     this.#shared = new SharedRanges(deps.store);
   }
@@ -186,10 +189,11 @@ export class KvApi {
   #execute(caller: Caller, plan: ReadPlan): Uint8Array[] | Promise<Uint8Array[]> {
     const { store } = this.#deps;
     switch (plan.kind) {
-      case 'key': {
-        const response = this.#singleKeyResponse;
-        response.begin(this.#core.header(store.currentRev));
-        return [response.finish(store.range(plan.request, response))];
+      case 'key':
+      case 'keyTxn': {
+        const response = this.#readKeys(plan);
+        if (this.#keyReads.admit(caller, response.length)) return [response];
+        return this.#readKeysLater(caller, plan);
       }
       case 'shortRange':
         return this.#rangeResponse(this.#scanInSlices(caller, plan));
@@ -199,13 +203,24 @@ export class KvApi {
         return this.#rangeResponse(
           this.#shared.read(caller, plan.request, (all, onBegun) => this.#scanOffThread(all, plan, onBegun)),
         );
-      case 'keyTxn':
-        return [encodeTxnResponse(this.#core.withHeader(readOnlyTxn(store, plan.request)))];
       case 'rangeTxn':
         return this.#large
           .run(caller, () => new TxnResponseJob(store, plan.request))
           .then((result) => encodeTxnResult(result, this.#core.header(result.revision)));
     }
+  }
+
+  #readKeys(plan: ReadPlan): Uint8Array {
+    const { store } = this.#deps;
+    if (!('permitted' in plan)) return encodeTxnResponse(this.#core.withHeader(readOnlyTxn(store, plan.request)));
+    const response = this.#singleKeyResponse;
+    response.begin(this.#core.header(store.currentRev));
+    return response.finish(store.range(plan.request, response));
+  }
+
+  /** A method of its own, so that the closure cannot retain the dropped response. */
+  #readKeysLater(caller: Caller, plan: ReadPlan): Promise<Uint8Array[]> {
+    return this.#keyReads.retry(caller, () => this.#readKeys(plan));
   }
 
   async #rangeResponse(scan: Promise<ReadRange>): Promise<Uint8Array[]> {

@@ -85,7 +85,7 @@ export class LargeReads {
     return this.#inSlot(caller, (slot) => {
       const read = make();
       slot.isModest = () => read.heldBytes <= MODEST_RESPONSE_BYTES;
-      const job = new CountedJob(caller, read, (bytes) => this.#budget.otherChanged(bytes));
+      const job = new CountedJob(caller, read, this.#reporter(caller));
       return this.#jobs.run(job, () => this.#isBlocked(slot));
     });
   }
@@ -99,7 +99,7 @@ export class LargeReads {
       if (this.#isBlocked(slot)) await this.#untilUnblocked(slot);
       const read = begin();
       if (read === undefined) return undefined;
-      const report = reporter((bytes) => this.#budget.otherChanged(bytes));
+      const report = this.#reporter(caller);
       try {
         while (!(await read.next())) {
           report(read.heldBytes);
@@ -128,6 +128,17 @@ export class LargeReads {
   /** Whether a large read could start now. */
   get hasFreeSlot(): boolean {
     return this.#slots.hasFreeSlot && !this.#budget.isFull;
+  }
+
+  /** Returns a function that reports a read's current size to the budget. It throws if the read has grown too large. */
+  #reporter(caller: Caller): (bytes: number) => void {
+    let reported = 0;
+    return (bytes) => {
+      if (bytes === reported) return;
+      if (bytes > reported) this.#budget.checkResponse(bytes, caller.peerAddress);
+      this.#budget.otherChanged(bytes - reported);
+      reported = bytes;
+    };
   }
 
   #inSlot<T>(caller: Caller, read: (slot: Slot) => Promise<T>): Promise<T> {
@@ -208,26 +219,16 @@ function modestJob<T>(caller: Caller, job: ResponseJob<T>, onSize?: (bytes: numb
   };
 }
 
-/** Returns a function that takes the current size and reports the difference from the previous one. */
-function reporter(changed: (byBytes: number) => void): (bytes: number) => void {
-  let reported = 0;
-  return (bytes) => {
-    if (bytes === reported) return;
-    changed(bytes - reported);
-    reported = bytes;
-  };
-}
-
 /** Wraps a job: reports its memory use until it is closed, and aborts it when its caller is gone. */
 class CountedJob<T> implements Job<T> {
   readonly #caller: Caller;
   readonly #job: ResponseJob<T>;
   readonly #report: (bytes: number) => void;
 
-  constructor(caller: Caller, job: ResponseJob<T>, changed: (byBytes: number) => void) {
+  constructor(caller: Caller, job: ResponseJob<T>, report: (bytes: number) => void) {
     this.#caller = caller;
     this.#job = job;
-    this.#report = reporter(changed);
+    this.#report = report;
   }
 
   step(units: number): boolean {

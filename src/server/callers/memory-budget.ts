@@ -1,17 +1,20 @@
 /**
  * A shared limit on the memory that requests and responses occupy while their clients are slow to send or read them.
  *
- * Above the limit, large reads wait. A connection that has stalled is closed only for one of two reasons:
+ * Above the limit, large reads and requests wait. A connection that has stalled is closed only for one of two reasons:
  * - Another client has waited WAIT_MS for the memory.
  * - Memory that no waiting can hold back (open streams, partial requests, small responses) has passed a ceiling.
  *
  * A client that keeps reading is never evicted. Complete requests wait for the server, not for their client, so they
  * have a ceiling of their own.
  */
+import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import { AMPLE_MEMORY } from '../memory-plan.ts';
 import { ClientPool } from './client-pool.ts';
 import { Refusals } from './refusals.ts';
+import { RequestGate } from './request-gate.ts';
+import { SharedBuffers } from './shared-buffers.ts';
 
 /** A user of the budget, usually a connection. */
 export interface Holder {
@@ -24,13 +27,19 @@ export interface Holder {
   readonly admittedBytes?: number;
   /** The part of heldBytes that is complete requests without a response. */
   readonly pendingBytes?: number;
+  /** The part of heldBytes that is the streams of those requests. The budget reads it only at its checks. */
+  readonly waitingBytes?: number;
+  /** The part of heldBytes that is in MemoryBudget.shared. */
+  readonly sharedBytes?: number;
+  /** The server does not read from the client, so a lack of progress is not the client's fault. */
+  readonly isPaused?: boolean;
   /** Measures progress: the total bytes that the client has read, or that are no longer needed. */
   readonly releasedBytes: number;
   /** Releases everything at once. */
   evict(): void;
 }
 
-/** A read whose response is at most this large never waits for memory. */
+/** A read whose response is at most this large waits for memory only at the ceiling, or not at all. */
 export const SMALL_RESPONSE_BYTES = 64 * 1024;
 /** How often the holders' progress is checked while the budget is exceeded. */
 const POLL_MS = 250;
@@ -52,6 +61,18 @@ const STALLED_SHARE = 0.5;
 const CANDIDATES_SHARE_MIN = 0.125;
 /** Holders of less than the average divided by this are never evicted. */
 const SMALL_HOLDER_DIVISOR = 4;
+const TURNOVER_BYTES = 1024 ** 2;
+const RESPONSE_TOO_LARGE =
+  "etcdserver: the response does not fit into the member's memory: read the range in pages, or raise the memory limit";
+
+/** A holder's memory in bytes, by what frees it. */
+interface Use {
+  readonly pending: number;
+  /** The part of `pending` that is streams. */
+  readonly waiting: number;
+  readonly admitted: number;
+  readonly unadmitted: number;
+}
 
 interface Progress {
   /** The holder's releasedBytes at the last check; undefined before the first. */
@@ -64,9 +85,15 @@ interface Progress {
 }
 
 export class MemoryBudget {
+  /** Called after every TURNOVER_BYTES that the clients have sent. */
+  onTurnover: (() => void) | undefined;
   readonly pool: ClientPool;
+  readonly requests: RequestGate;
+  /** The buffers of admitted responses, and those of all other messages. */
+  readonly sharedAdmitted = new SharedBuffers();
+  readonly shared = new SharedBuffers();
   readonly #clock: Clock;
-  readonly #refusals: Refusals;
+  readonly refusals: Refusals;
   readonly #holders = new Map<Holder, Progress>();
   readonly #waiterSources: (() => readonly unknown[])[] = [];
   /** Bytes that belong to holders, and bytes that belong to none. */
@@ -74,13 +101,19 @@ export class MemoryBudget {
   #otherBytes = 0;
   /** The part of #heldBytes that is pending requests. */
   #pendingBytes = 0;
+  /** The holders' admittedBytes and waitingBytes at the last check. */
+  #admittedBytes = 0;
+  #waitingBytes = 0;
+  #turnoverBytes = 0;
   #isPolling = false;
 
   /** `poolBytes` is the memory plan's entry for clients. */
   constructor(clock: Clock, max = AMPLE_MEMORY.clientBudgetBytes, refusals = new Refusals(), poolBytes = Infinity) {
     this.#clock = clock;
     this.pool = new ClientPool(max, poolBytes);
-    this.#refusals = refusals;
+    this.refusals = refusals;
+    this.requests = new RequestGate(this, clock);
+    this.addWaiters(() => this.requests.waitingConnections());
   }
 
   get max(): number {
@@ -92,7 +125,7 @@ export class MemoryBudget {
   }
 
   get total(): number {
-    return this.#heldBytes + this.#otherBytes;
+    return this.#heldBytes - this.shared.excessBytes - this.sharedAdmitted.excessBytes + this.#otherBytes;
   }
 
   get isFull(): boolean {
@@ -101,7 +134,24 @@ export class MemoryBudget {
 
   /** The part of the total that is freed only when clients read or send. */
   get clientBytes(): number {
-    return this.#heldBytes - this.#pendingBytes;
+    return this.total - this.#otherBytes - this.#pendingBytes - this.#waitingBytes;
+  }
+
+  get pendingBytes(): number {
+    return this.#pendingBytes;
+  }
+
+  /** clientBytes without the responses of large reads, so that one slow LIST does not hold up watches and key reads. */
+  get unadmittedBytes(): number {
+    return this.clientBytes - this.#admittedBytes;
+  }
+
+  /** Throws if a response that takes `bytes` cannot be served, even while all other large reads wait. */
+  checkResponse(bytes: number, remote: string | undefined): void {
+    const bytesMax = Math.floor(this.pool.freeBytes - this.max / 2);
+    if (bytes <= bytesMax) return;
+    this.refusals.record('response-size', { remote, 'max-bytes': bytesMax });
+    throw new EtcdError(Code.ResourceExhausted, RESPONSE_TOO_LARGE);
   }
 
   join(holder: Holder): void {
@@ -135,6 +185,17 @@ export class MemoryBudget {
     this.#watch();
   }
 
+  /**
+   * Records bytes that were read from a socket. Their buffers become garbage, even those of a refused request, and one
+   * event-loop iteration may read 2 MiB from every socket.
+   */
+  received(bytes: number): void {
+    this.#turnoverBytes += bytes;
+    if (this.#turnoverBytes < TURNOVER_BYTES) return;
+    this.#turnoverBytes = 0;
+    this.onTurnover?.();
+  }
+
   #watch(): void {
     if (this.isFull && !this.#isPolling) this.#schedulePoll();
   }
@@ -153,6 +214,12 @@ export class MemoryBudget {
 
   #poll(): void {
     const { stalled, overdue } = this.#findStalled();
+    const uses = new Map(Array.from(this.#holders.keys(), (holder) => [holder, this.#useOf(holder)]));
+    const partOf = (part: keyof Use) => (holder: Holder) => uses.get(holder)?.[part] ?? 0;
+    const [unadmittedOf, admittedOf, pendingOf] = [partOf('unadmitted'), partOf('admitted'), partOf('pending')];
+    const clientBytesOf = (holder: Holder): number => unadmittedOf(holder) + admittedOf(holder);
+    this.#admittedBytes = sum(uses.keys(), admittedOf);
+    this.#waitingBytes = sum(uses.keys(), partOf('waiting'));
     const excessBytes = Math.min(
       this.clientBytes - this.max * EVICTION_TARGET_SHARE,
       sum(stalled, clientBytesOf) - this.max * STALLED_SHARE,
@@ -161,6 +228,17 @@ export class MemoryBudget {
     this.#enforceCeiling(stalled, unadmittedOf, this.ceilingBytes);
     const pendingBytesMax = Math.min(this.max * PENDING_CEILING_FACTOR, this.pool.freeBytes * PENDING_POOL_SHARE);
     this.#enforceCeiling(stalled, pendingOf, Math.max(pendingBytesMax, this.ceilingBytes));
+  }
+
+  /** The holders of a shared buffer are each charged a part of it. */
+  #useOf({ heldBytes, admittedBytes = 0, pendingBytes = 0, waitingBytes = 0, sharedBytes = 0 }: Holder): Use {
+    const pending = pendingBytes + waitingBytes;
+    return {
+      pending,
+      waiting: waitingBytes,
+      admitted: admittedBytes * (1 - this.sharedAdmitted.duplicateShare),
+      unadmitted: heldBytes - pending - admittedBytes - sharedBytes * this.shared.duplicateShare,
+    };
   }
 
   #enforceCeiling(stalled: readonly Holder[], bytesOf: (holder: Holder) => number, ceilingBytes: number): void {
@@ -185,6 +263,7 @@ export class MemoryBudget {
         progress.blockingMs = 0;
         continue;
       }
+      if (holder.isPaused === true) continue;
       stalled.push(holder);
       const waitsItself = holder.connection !== undefined && waiting.has(holder.connection);
       if (waiting.size === (waitsItself ? 1 : 0)) continue;
@@ -210,26 +289,16 @@ export class MemoryBudget {
     for (const { holder, bytes } of sized.toSorted((a, b) => b.bytes - a.bytes)) {
       if (leftBytes <= 0 || bytes < bytesMin) return;
       leftBytes -= bytes;
-      this.#refusals.record('memory', { remote: holder.remote, bytes: holder.heldBytes, reason });
+      this.refusals.record('memory', { remote: holder.remote, bytes: holder.heldBytes, reason });
       holder.evict();
     }
   }
 
   #forget(): void {
+    this.#admittedBytes = 0;
+    this.#waitingBytes = 0;
     for (const holder of this.#holders.keys()) this.join(holder);
   }
-}
-
-function pendingOf(holder: Holder): number {
-  return holder.pendingBytes ?? 0;
-}
-
-function clientBytesOf(holder: Holder): number {
-  return holder.heldBytes - pendingOf(holder);
-}
-
-function unadmittedOf(holder: Holder): number {
-  return clientBytesOf(holder) - (holder.admittedBytes ?? 0);
 }
 
 function sum(holders: Iterable<Holder>, bytesOf: (holder: Holder) => number): number {

@@ -15,6 +15,7 @@ const SLICE_UNITS = 512;
  */
 const SHARED_SLICE_UNITS = SLICE_GROWTH.watchCatchUp.min;
 const YIELD_MS = 1;
+const MEMORY_POLL_MS = 20;
 const PROGRESS_INTERVAL_MIN_MS = 100;
 /** Jitter, so that members and streams do not all send at once. */
 const PROGRESS_JITTER = 0.1;
@@ -27,6 +28,7 @@ export class WatchDriver {
   #hub: WatchHub | undefined;
   #cancelProgress: (() => void) | undefined;
   #isSliceScheduled = false;
+  #isPollScheduled = false;
   /** Whether a write happened during the last pause. If so, the next write will probably arrive before a slice ends. */
   #sawWritesInPause = false;
   #stopped = false;
@@ -79,7 +81,19 @@ export class WatchDriver {
     this.#isSliceScheduled = false;
     const hub = this.#hub;
     if (hub === undefined || this.#stopped) return;
-    if (hub.behind && hub.catchUp(units)) this.wake();
+    const isShort = hub.checkMemory();
+    if (isShort) this.#pollLater();
+    // The apply loop may be waiting for owed history.
+    if ((!isShort || hub.owesHistory) && hub.behind && hub.catchUp(units)) this.wake();
+  }
+
+  #pollLater(): void {
+    if (this.#isPollScheduled) return;
+    this.#isPollScheduled = true;
+    this.#clock.after(MEMORY_POLL_MS, () => {
+      this.#isPollScheduled = false;
+      this.wake();
+    });
   }
 
   #armProgress(hub: WatchHub): void {

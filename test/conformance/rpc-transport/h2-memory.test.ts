@@ -1,13 +1,17 @@
 /** How the HTTP/2 transport reports a connection's memory and progress to the memory budget. */
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { connect as connectHttp2 } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { createServer, type TLSSocket } from 'node:tls';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
 import { BufferList, type TransportCall } from '#adapters/rpc/transport.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
 import { Refusals } from '#server/callers/refusals.ts';
+import { CertificateFolder } from '../../support/certificates.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { waitFor } from '../../support/wait-for.ts';
 import { startEchoServer } from './echo-server.ts';
-import { F, FrameClient, T, block, data, field, frame, headers } from './frame-client.ts';
+import { F, FrameClient, T, block, data, field, frame, headers, message } from './frame-client.ts';
 
 const BUDGET_BYTES = 100_000;
 
@@ -19,7 +23,7 @@ async function connect(requestBytes = 0) {
   const calls: TransportCall[] = [];
   const receiver = { heldBytes: requestBytes, message() {}, halfClosed() {}, reset() {}, drained() {} };
   const opener = { maxReceiveBytes: 1 << 20, open: (_: string, call: TransportCall) => (calls.push(call), receiver) };
-  const server = await startEchoServer((options) => new H2Transport(options), { held, opener });
+  const server = await startEchoServer((options) => new H2Transport(options), { held, opener, refusals });
   const client = await FrameClient.connect(server.port);
   onTestFinished(async () => {
     client.socket.destroy();
@@ -31,7 +35,7 @@ async function connect(requestBytes = 0) {
     client.send(Buffer.concat(frames));
     await waitFor(() => expect(calls).toHaveLength(count), 2);
   };
-  return { clock, held, calls, send, evictions: () => refusals.count('memory') };
+  return { clock, held, calls, client, send, evictions: () => refusals.count('memory') };
 }
 
 describe('a connection above the memory budget', () => {
@@ -53,6 +57,14 @@ describe('a connection above the memory budget', () => {
     expect(held.clientBytes).toBe(held.total);
     await send(data(1, Buffer.alloc(0), F.EndStream), headers(5));
     expect(held.total - held.clientBytes).toBe(2 * BUDGET_BYTES);
+  });
+
+  it('is not evicted for the streams of calls that wait for the server', async () => {
+    const { clock, held, send, evictions } = await connect();
+    for (let id = 1; !held.isFull; id += 2) await send(headers(id), data(id));
+    held.addWaiters(() => ['another']);
+    clock.advance(60_000);
+    expect([evictions(), held.clientBytes]).toEqual([0, 0]);
   });
 
   it('is not evicted while its upload makes progress, and is evicted once the upload stalls', async () => {
@@ -82,5 +94,122 @@ describe('a connection above the memory budget', () => {
       clock.advance(250);
     }
     expect(evictions()).toBe(1);
+  });
+});
+
+describe('a buffer that many streams have queued', () => {
+  it.each([
+    ['an event', false],
+    ['a range', true],
+  ])('is counted once for %s, until the last stream has sent or dropped it', async (_, isRange) => {
+    const { clock, held, calls, client, send, evictions } = await connect();
+    for (let id = 1; id < 20; id += 2) await send(headers(id));
+    const idleBytes = held.total;
+    const event = Buffer.alloc(BUDGET_BYTES * 0.7);
+    for (const call of calls) {
+      if (isRange) call.sendUnary(new BufferList([event], true));
+      else call.sendSegments(new BufferList([event]));
+    }
+    await client.sync();
+    held.addWaiters(() => ['another']);
+    clock.advance(60_000);
+    expect(evictions()).toBe(0);
+    expect(held.total - idleBytes).toBeGreaterThanOrEqual(event.length);
+    expect(held.total - idleBytes).toBeLessThan(event.length + 100);
+    client.socket.destroy();
+    await waitFor(() => expect(held.total).toBe(0), 2);
+  });
+});
+
+describe('a large request', () => {
+  const REQUEST_BYTES = 200_000;
+  const start = (id: number): Buffer[] => [
+    headers(id),
+    data(id, message(Buffer.alloc(REQUEST_BYTES)).subarray(0, 100), 0),
+  ];
+
+  /** A connection whose budget is full of another connection's requests. */
+  async function connectToFull() {
+    const rig = await connect();
+    const pendingChanged = (byBytes: number): void => {
+      rig.held.changed(byBytes);
+      rig.held.pendingChanged(byBytes);
+    };
+    pendingChanged(BUDGET_BYTES + 1);
+    return { ...rig, free: () => pendingChanged(-BUDGET_BYTES - 1) };
+  }
+
+  it('is counted in full when it begins', async () => {
+    const { held, client, send } = await connect();
+    await send(...start(1));
+    await client.sync();
+    expect(held.total).toBeGreaterThan(REQUEST_BYTES);
+  });
+
+  it('is not read while the budget is full, and continues once it is not', async () => {
+    const { clock, held, calls, send, free } = await connectToFull();
+    await send(...start(1), headers(3));
+    clock.advance(2500);
+    expect([calls.length, held.requests.waitingConnections().length]).toEqual([1, 1]);
+    expect(held.clientBytes).toBeLessThan(REQUEST_BYTES / 2);
+    free();
+    clock.advance(10);
+    await waitFor(() => expect(calls).toHaveLength(2), 2);
+    expect(held.clientBytes).toBeGreaterThan(REQUEST_BYTES);
+  });
+
+  it('is refused after 3 s, and its connection continues', async () => {
+    const { clock, held, client, send, evictions } = await connectToFull();
+    await send(...start(1));
+    clock.advance(3010);
+    await client.end(1);
+    await client.sync();
+    expect([held.refusals.count('pending-requests'), evictions(), held.clientBytes]).toEqual([1, 0, 0]);
+  });
+
+  it('is refused at the ceiling without a wait, which would stop another upload of its connection', async () => {
+    const { held, client, send } = await connect();
+    await send(...start(1));
+    await send(...start(3));
+    await client.end(3);
+    expect([held.refusals.count('pending-requests'), held.requests.waitingBytes]).toEqual([1, 0]);
+  });
+});
+
+describe('over TLS, where Node keeps a buffer for the largest write', () => {
+  it.each([
+    { bytes: 300_000, isLarge: false },
+    { bytes: 1_500_000, isLarge: true },
+  ])('a response of $bytes bytes is written in large chunks: $isLarge', async ({ bytes, isLarge }) => {
+    const folder = new CertificateFolder();
+    onTestFinished(() => folder.remove());
+    const authority = await folder.authority('test');
+    const { cert, key } = await authority.issue('server');
+    const held = new MemoryBudget(new ManualClock());
+    const server = await startEchoServer((options) => new H2Transport(options), { held });
+    const writes: number[] = [];
+    const secure = createServer({ cert, key, ALPNProtocols: ['h2'] }, (socket: TLSSocket) => {
+      const write = socket.write.bind(socket);
+      vi.spyOn(socket, 'write').mockImplementation((chunk, done) => {
+        const result = write(chunk, done as never);
+        writes.push(socket.writableLength);
+        return result;
+      });
+      server.transport.accept(socket);
+    });
+    await new Promise<void>((resolve) => secure.listen(0, '127.0.0.1', resolve));
+    const url = `https://127.0.0.1:${(secure.address() as AddressInfo).port}`;
+    const session = connectHttp2(url, { ca: authority.cert, settings: { initialWindowSize: 1 << 22 } });
+    onTestFinished(async () => {
+      session.destroy();
+      secure.close();
+      await server.stop(10);
+    });
+    await new Promise((resolve) => session.once('connect', resolve));
+    session.setLocalWindowSize(1 << 22);
+    const call = session.request({ ':method': 'POST', ':path': '/t.Echo/Now', 'content-type': 'application/grpc' });
+    call.end(message(Buffer.alloc(bytes)));
+    expect(Buffer.concat(await call.toArray())).toHaveLength(bytes + 5);
+    expect([Math.max(...writes) > 40_000, held.pool.usedBytes > 0]).toEqual([isLarge, isLarge]);
   });
 });

@@ -8,13 +8,19 @@ const DRAIN_MARK_BYTES = 64 * 1024;
 const METADATA_PREFIX = 'grpc-metadata-';
 const PERMANENT_PREFIX = 'grpcgateway-';
 
+/** Its segments are joined only when it is printed, because other calls may share them. */
+export interface ResponseMessage {
+  readonly segments: readonly Uint8Array[];
+  readonly length: number;
+}
+
 export class GatewayCall implements GatewayTransportCall {
   /** Has no common name: as in etcd, a client certificate does not authenticate a gateway call. */
   readonly peer: GatewayTransportCall['peer'];
   readonly timeoutMs: number | undefined;
   readonly #request: HttpRequest;
   readonly #onOver: () => void;
-  readonly #messages: Uint8Array[] = [];
+  readonly #messages: ResponseMessage[] = [];
   #backlogBytes = 0;
   #status: Status | undefined;
   #receiver: GatewayReceiver | undefined;
@@ -53,7 +59,7 @@ export class GatewayCall implements GatewayTransportCall {
   }
 
   /** The next message; undefined after the last. */
-  async next(): Promise<Uint8Array | undefined> {
+  async next(): Promise<ResponseMessage | undefined> {
     for (;;) {
       const message = this.#messages.shift();
       if (message !== undefined) {
@@ -88,11 +94,11 @@ export class GatewayCall implements GatewayTransportCall {
   }
 
   sendMessage(head: Uint8Array, tail?: Uint8Array): void {
-    this.#push(tail === undefined ? head : Buffer.concat([head, tail]));
+    this.#push(tail === undefined ? [head] : [head, tail]);
   }
 
   sendSegments({ segments }: { readonly segments: readonly Uint8Array[] }): void {
-    this.#push(Buffer.concat(segments));
+    this.#push(segments);
   }
 
   sendStatus(code: number, message: string): void {
@@ -100,7 +106,7 @@ export class GatewayCall implements GatewayTransportCall {
   }
 
   sendUnary(message: Parameters<GatewayTransportCall['sendUnary']>[0]): void {
-    this.#push('segments' in message ? Buffer.concat(message.segments) : message);
+    this.#push('segments' in message ? message.segments : [message]);
     this.sendStatus(0, '');
   }
 
@@ -113,8 +119,9 @@ export class GatewayCall implements GatewayTransportCall {
     this.#wake();
   }
 
-  #push(message: Uint8Array): void {
+  #push(segments: readonly Uint8Array[]): void {
     if (this.#status !== undefined) return;
+    const message = { segments, length: segments.reduce((sum, { length }) => sum + length, 0) };
     this.#messages.push(message);
     this.#backlogBytes += message.length;
     this.#wake();

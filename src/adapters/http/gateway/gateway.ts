@@ -2,18 +2,20 @@
  * The JSON gateway (etcd-behaviour §5.3): serves gRPC methods as POST requests under /v3/. Its calls go through the
  * same dispatcher as gRPC calls, so the same checks, limits, deadlines and metrics apply.
  */
+import { EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import { JSON_METHODS } from '#core/gen/json-schema.ts';
 import { ALL_SERVICES, KVService } from '#core/gen/services.ts';
-import type { MemoryBudget } from '#server/callers/memory-budget.ts';
+import { SMALL_RESPONSE_BYTES, type MemoryBudget } from '#server/callers/memory-budget.ts';
 import { TIMER_MS_MAX } from '#core/ports/clock.ts';
 import { RequestMemory } from '../request-memory.ts';
 import { goJson, type HttpRequest, type HttpResponse } from '../http-message.ts';
 import { Semaphore } from '#server/semaphore.ts';
-import { GatewayCall } from './gateway-call.ts';
+import { GatewayCall, type ResponseMessage } from './gateway-call.ts';
 import { GrowingBuffer } from '#server/callers/growing-buffer.ts';
 import { JsonScanner, JsonSyntaxError } from './json-scanner.ts';
 import { GATEWAY_PATHS } from './paths.ts';
 import type { GatewayCalls, GatewayReceiver } from './ports.ts';
+import { PRINTED_COPIES, PrintGate } from './print-gate.ts';
 import { decodeRequest, RequestError } from './request-decoder.ts';
 import { ResponsePrinter, type TimeSlices } from './response-printer.ts';
 import { messageSchema, type MessageSchema } from './schema.ts';
@@ -61,6 +63,7 @@ export class JsonGateway {
   /** Longer bodies are refused. */
   readonly bodyBytesMax: number;
   readonly #held: MemoryBudget;
+  readonly #printGate: PrintGate;
   /** --max-concurrent-streams applies to all calls together, because etcd's gateway sends them over one connection. */
   readonly #slots: Semaphore;
   /** Promise chain that admits one large body per event-loop iteration. */
@@ -71,6 +74,7 @@ export class JsonGateway {
     this.#slots = new Semaphore(callsMax);
     this.#calls = calls;
     this.#held = held;
+    this.#printGate = new PrintGate(held);
     this.#routes = makeRoutes();
     this.bodyBytesMax = BODY_FACTOR * calls.maxReceiveBytes + BODY_OVERHEAD_BYTES;
   }
@@ -81,6 +85,7 @@ export class JsonGateway {
   }
 
   async handle(request: HttpRequest): Promise<HttpResponse> {
+    let bodyMemory: RequestMemory | undefined;
     try {
       const route = this.#routes.get(request.path.slice(PREFIX.length));
       if (route === undefined) throw new StatusError(NotFound, 'Not Found');
@@ -90,22 +95,33 @@ export class JsonGateway {
         await this.#takeSlot(request, call);
         return await this.#bidi(route, request, call);
       }
-      const message = await this.#readRequest(route, request);
+      bodyMemory = new RequestMemory(this.#held, () => request.abort());
+      const message = await this.#readRequest(route, request, bodyMemory);
+      bodyMemory.complete();
       await this.#takeSlot(request, call);
       const receiver = call.open(this.#calls, route.path);
       receiver.message(message);
       receiver.halfClosed();
-      if (route.responseStream) return await streamResponse(route, call);
-      return await unaryResponse(route, call, new RequestMemory(this.#held, () => request.abort()), this.bodyBytesMax);
+      if (route.responseStream) return await this.#streamResponse(route, request, call);
+      return await this.#unaryResponse(route, request, call);
     } catch (error) {
       return errorResponse(statusOf(error));
+    } finally {
+      bodyMemory?.over();
     }
   }
 
   async #takeSlot({ signal }: HttpRequest, { timeoutMs }: GatewayCall): Promise<void> {
     if (this.#slots.tryAcquire()) return;
-    const late = AbortSignal.timeout(Math.min(Math.ceil(timeoutMs ?? Infinity), TIMER_MS_MAX));
-    if (await this.#slots.acquire(AbortSignal.any([signal, late]))) return;
+    // AbortSignal.timeout() and any() would keep their signals until the timeout, long after the call.
+    const waiting = new AbortController();
+    const giveUp = (): void => waiting.abort();
+    const timer = setTimeout(giveUp, Math.min(Math.ceil(timeoutMs ?? Infinity), TIMER_MS_MAX)).unref();
+    signal.addEventListener('abort', giveUp);
+    const isAcquired = !signal.aborted && (await this.#slots.acquire(waiting.signal));
+    clearTimeout(timer);
+    signal.removeEventListener('abort', giveUp);
+    if (isAcquired) return;
     const { code, message } = signal.aborted ? GONE : LATE;
     throw new StatusError(code, message);
   }
@@ -113,7 +129,68 @@ export class JsonGateway {
   async #bidi(route: Route, request: HttpRequest, call: GatewayCall): Promise<HttpResponse> {
     const receiver = call.open(this.#calls, route.path);
     void this.#pump(route, request, call, receiver);
-    return streamResponse(route, call);
+    return this.#streamResponse(route, request, call);
+  }
+
+  async #unaryResponse(route: Route, request: HttpRequest, call: GatewayCall): Promise<HttpResponse> {
+    const message = await call.next();
+    if (message === undefined) return errorResponse(call.status ?? UNKNOWN);
+    const held = new RequestMemory(this.#held, () => request.abort());
+    let body: HttpResponse['body'] | undefined;
+    try {
+      // The limit on a body exceeds the size of any one key with its value.
+      held.isAdmitted = route.path === KVService.methods.Range.path && message.length > this.bodyBytesMax;
+      // The client of a write must learn that it was applied.
+      if (held.isAdmitted) this.#held.checkResponse(message.length * (1 + PRINTED_COPIES), 'gateway');
+      held.changed(message.length);
+      const isLarge = message.length > SMALL_RESPONSE_BYTES;
+      if (isLarge && !(await this.#printGate.reserve(held, message.length, request.signal))) return errorResponse(GONE);
+      // Printing may take many checks of the budget, and the client has nothing to read meanwhile.
+      held.isPaused = true;
+      const segments = await unaryPrinter.printInSlices(route.response, joined(message), new EventLoopSlices());
+      held.isPaused = false;
+      const chars = segments.reduce((sum, segment) => sum + segment.length, 0);
+      body = chars <= SHORT_RESPONSE_CHARS ? segments.join('') : inChunks(segments, held);
+      held.changed(chars - held.heldBytes);
+      return { status: 200, headers: OK_HEADERS, body };
+    } finally {
+      if (typeof body !== 'object') held.over();
+    }
+  }
+
+  /** Resolves once the first message arrives, or when the call ends without one. */
+  async #streamResponse(route: Route, request: HttpRequest, call: GatewayCall): Promise<HttpResponse> {
+    const first = await call.next();
+    if (first !== undefined)
+      return { status: 200, headers: OK_HEADERS, body: this.#results(route, request, call, first) };
+    const status = call.status ?? UNKNOWN;
+    if (status.code === 0) return { status: 200, headers: {}, body: nothing() };
+    return { ...headOf(status), body: only(errorLine(status)) };
+  }
+
+  /** Yields one line per message, and a final line if the call ends with an error. */
+  async *#results(
+    route: Route,
+    request: HttpRequest,
+    call: GatewayCall,
+    first: ResponseMessage,
+  ): AsyncGenerator<string> {
+    let held: RequestMemory | undefined;
+    try {
+      for (let message: ResponseMessage | undefined = first; message !== undefined; message = await call.next()) {
+        if (message.length > SMALL_RESPONSE_BYTES) {
+          held = new RequestMemory(this.#held, () => request.abort());
+          if (!(await this.#printGate.reserve(held, message.length, request.signal))) return;
+        }
+        yield `{"result":${streamPrinter.print(route.response, joined(message))}}\n`;
+        held?.over();
+      }
+      const { status } = call;
+      if (status !== undefined && status.code !== 0) yield errorLine(status);
+    } finally {
+      held?.over();
+      call.cancel();
+    }
   }
 
   /** Forwards the client's messages to the handler. An invalid message is treated as the end of the request stream. */
@@ -138,24 +215,32 @@ export class JsonGateway {
   }
 
   /** Reads a non-streaming request: the first JSON value in the body. An empty body is an empty message. */
-  async #readRequest(route: Route, request: HttpRequest): Promise<Uint8Array> {
+  async #readRequest(route: Route, request: HttpRequest, held: RequestMemory): Promise<Uint8Array> {
     const body = new GrowingBuffer();
-    const held = new RequestMemory(this.#held, () => request.abort());
-    try {
-      for await (const chunk of request.body) {
-        const before = body.capacity;
-        body.push(chunk);
-        if (body.length > this.bodyBytesMax) throw tooLarge(body.length, this.#calls.maxReceiveBytes);
-        held.changed(body.capacity - before);
-      }
-      if (body.length > LARGE_BODY_BYTES) await this.#awaitDecodeSlot();
-      const scanner = new JsonScanner(this.bodyBytesMax);
-      for (const json of scanner.push(body.bytes)) return this.#decode(route, json);
-      const last = scanner.end();
-      return last === undefined ? new Uint8Array() : this.#decode(route, last);
-    } finally {
-      held.over();
+    for await (const chunk of request.body) {
+      const wasSmall = body.length <= LARGE_BODY_BYTES;
+      body.push(chunk);
+      this.#held.received(chunk.length);
+      if (body.length > this.bodyBytesMax) throw tooLarge(body.length, this.#calls.maxReceiveBytes);
+      held.changed(Math.max(0, body.capacity - held.heldBytes));
+      if (!wasSmall) held.noteProgress(chunk.length);
+      else if (body.length > LARGE_BODY_BYTES) await this.#reserve(request, held);
     }
+    if (body.length > LARGE_BODY_BYTES) await this.#awaitDecodeSlot();
+    const scanner = new JsonScanner(this.bodyBytesMax);
+    for (const json of scanner.push(body.bytes)) return this.#decode(route, json);
+    const last = scanner.end();
+    return last === undefined ? new Uint8Array() : this.#decode(route, last);
+  }
+
+  /** The buffer grows by doubling, so it may take twice the body's size. */
+  async #reserve(request: HttpRequest, held: RequestMemory): Promise<void> {
+    const declaredBytes = Number(request.header('content-length'));
+    const bodyBytes = declaredBytes > LARGE_BODY_BYTES ? Math.min(declaredBytes, this.bodyBytesMax) : this.bodyBytesMax;
+    if (await held.reserve(2 * bodyBytes, request.signal)) return;
+    if (request.signal.aborted) throw new StatusError(GONE.code, GONE.message);
+    this.#held.refusals.record('pending-requests', { remote: 'gateway' });
+    throw etcdError('TooManyRequests');
   }
 
   #awaitDecodeSlot(): Promise<void> {
@@ -190,49 +275,8 @@ function makeRoutes(): Map<string, Route> {
   );
 }
 
-/** `keyBytesMax` exceeds the size of any one key with its value. */
-async function unaryResponse(
-  route: Route,
-  call: GatewayCall,
-  held: RequestMemory,
-  keyBytesMax: number,
-): Promise<HttpResponse> {
-  let body: HttpResponse['body'] | undefined;
-  try {
-    const message = await call.next();
-    if (message === undefined) return errorResponse(call.status ?? UNKNOWN);
-    held.isAdmitted = route.path === KVService.methods.Range.path && message.length > keyBytesMax;
-    held.changed(message.length);
-    const segments = await unaryPrinter.printInSlices(route.response, message, new EventLoopSlices());
-    const chars = segments.reduce((sum, segment) => sum + segment.length, 0);
-    body = chars <= SHORT_RESPONSE_CHARS ? segments.join('') : inChunks(segments, held);
-    held.changed(chars - message.length);
-    return { status: 200, headers: OK_HEADERS, body };
-  } finally {
-    if (typeof body !== 'object') held.over();
-  }
-}
-
-/** Resolves once the first message arrives, or when the call ends without one. */
-async function streamResponse(route: Route, call: GatewayCall): Promise<HttpResponse> {
-  const first = await call.next();
-  if (first !== undefined) return { status: 200, headers: OK_HEADERS, body: results(route, call, first) };
-  const status = call.status ?? UNKNOWN;
-  if (status.code === 0) return { status: 200, headers: {}, body: nothing() };
-  return { ...headOf(status), body: only(errorLine(status)) };
-}
-
-/** Yields one line per message, and a final line if the call ends with an error. */
-async function* results(route: Route, call: GatewayCall, first: Uint8Array): AsyncGenerator<string> {
-  try {
-    for (let message: Uint8Array | undefined = first; message !== undefined; message = await call.next()) {
-      yield `{"result":${streamPrinter.print(route.response, message)}}\n`;
-    }
-    const { status } = call;
-    if (status !== undefined && status.code !== 0) yield errorLine(status);
-  } finally {
-    call.cancel();
-  }
+function joined({ segments }: ResponseMessage): Uint8Array {
+  return segments.length === 1 ? (segments[0] as Uint8Array) : Buffer.concat(segments);
 }
 
 async function* nothing(): AsyncGenerator<string> {}
@@ -241,11 +285,12 @@ async function* only(text: string): AsyncGenerator<string> {
   yield text;
 }
 
-async function* inChunks(segments: readonly string[], held: RequestMemory): AsyncGenerator<string> {
+async function* inChunks(segments: string[], held: RequestMemory): AsyncGenerator<string> {
   try {
     let chunk = '';
-    for (const segment of segments) {
+    for (const [at, segment] of segments.entries()) {
       chunk += segment;
+      segments[at] = '';
       if (chunk.length < SHORT_RESPONSE_CHARS) continue;
       yield chunk;
       held.changed(-chunk.length);
@@ -276,6 +321,7 @@ const UNKNOWN: Status = { code: 2, message: 'no answer' };
 
 function statusOf(error: unknown): Status {
   if (error instanceof StatusError) return error.status;
+  if (error instanceof EtcdError) return { code: error.code, message: error.message };
   if (error instanceof JsonSyntaxError || error instanceof RequestError) {
     return { code: InvalidArgument, message: error.message };
   }

@@ -1,11 +1,13 @@
 /** Interfaces between an HTTP/2 connection and its streams, which carry gRPC calls or plain HTTP requests. */
 
+import type { MemoryBudget } from '#server/callers/memory-budget.ts';
 import type { Limit } from '#server/callers/refusals.ts';
 import type { Peer } from '../transport.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import type { ReceiveWindow } from './receive-window.ts';
 import type { ResponseEncoder } from './response-encoder.ts';
 import type { SendScheduler } from './send-scheduler.ts';
+import type { Uploads } from './uploads.ts';
 
 /** SETTINGS_INITIAL_WINDOW_SIZE: how many bytes a client may send on a stream ahead of its reader. */
 export const STREAM_WINDOW_BYTES = 1024 * 1024;
@@ -19,6 +21,8 @@ export interface ConnectionStream {
   readonly hasResponded: boolean;
   /** See Holder. */
   readonly admittedBytes?: number;
+  readonly sharedBytes?: number;
+  readonly waitingBytes?: number;
   /** Returns false when the client sent more than its window allows. `frameBytes` counts padding too. */
   data(buf: Buffer, start: number, end: number, frameBytes: number, isEnd: boolean): boolean;
   endOfRequest(): void;
@@ -35,6 +39,8 @@ export interface StreamOwner {
   readonly encoder: ResponseEncoder;
   readonly scheduler: SendScheduler;
   readonly receiveWindow: ReceiveWindow;
+  readonly uploads: Uploads;
+  readonly budget: Pick<MemoryBudget, 'shared' | 'sharedAdmitted'>;
   readonly maxReceiveBytes: number;
   /** Whether the connection's send window and the socket can take `bytes` now. */
   mayWrite(bytes: number): boolean;

@@ -10,7 +10,7 @@ import { type FramedBlock, STRIDE_BYTES } from '#core/base/framed-block.ts';
 import { releaseShared } from '#core/base/shared-memory.ts';
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameType } from './protocol.ts';
 import type { ErrorCode } from './protocol.ts';
-import { LARGE_TLS_WRITE_CHUNK_BYTES, WRITE_CHUNK_BYTES } from './socket-capacity.ts';
+import { LARGE_TLS_WRITE_CHUNK_BYTES, SMALL_WRITE_CHUNK_BYTES, WRITE_CHUNK_BYTES } from './socket-capacity.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 /**
@@ -36,6 +36,9 @@ export const MESSAGE_PREFIX_BYTES = 5;
 
 export class FrameWriter {
   readonly #zeroCopy: boolean;
+  readonly #onEmpty: (() => void) | undefined;
+  /** The callback of the socket's writes. */
+  #onWritten: (() => void) | undefined;
   /** Output that precedes #chunk[#from, #at) in this flush: buffer ranges and zero-copy segments. */
   #parts: Uint8Array[] = [];
   #partsBytes = 0;
@@ -58,9 +61,13 @@ export class FrameWriter {
   /** See prepareFor(). */
   #writeChunkBytes = 0;
 
-  /** Set `zeroCopy` for sockets that write a list of segments without copying them. TLS sockets do not. */
-  constructor({ zeroCopy } = { zeroCopy: false }) {
+  /**
+   * Set `zeroCopy` for sockets that write a list of segments without copying them. TLS sockets do not. `onEmpty` is called
+   * at least whenever a socket that held a write chunk has become empty.
+   */
+  constructor({ zeroCopy, onEmpty }: { zeroCopy: boolean; onEmpty?: () => void } = { zeroCopy: false }) {
     this.#zeroCopy = zeroCopy;
+    this.#onEmpty = onEmpty;
   }
 
   /** Bytes collected since the last flush. */
@@ -189,10 +196,9 @@ export class FrameWriter {
     this.raw(FrameType.Settings, 0, payload);
   }
 
-  /** Writes all collected frames to the socket. */
+  /** Writes all collected frames to the socket, which must be the same in each call. */
   flushTo(socket: Socket): void {
     if (this.pendingBytes === 0) return;
-    // A TLS write completes slightly later, usually without an event, so check for earlier writes here.
     if (socket.writableLength === 0) this.releaseInFlight();
     this.#endPart();
     for (const chunk of this.#chunks) this.#inFlightChunks.push(chunk);
@@ -230,14 +236,19 @@ export class FrameWriter {
   #writeParts(socket: Socket): void {
     const last = this.#parts.pop() as Uint8Array;
     const isList = this.#parts.length > 0;
+    const isSmall = socket.writableLength + this.#partsBytes < SMALL_WRITE_CHUNK_BYTES;
     if (isList) socket.cork();
     for (const part of this.#parts) socket.write(part);
-    if (this.#inFlightSegments.length + this.#inFlightBlocks.length === 0) socket.write(last);
+    if (this.#zeroCopy && isSmall && this.#inFlightSegments.length + this.#inFlightBlocks.length === 0)
+      socket.write(last);
     else {
       // No 'drain' follows a small write, so an idle connection would keep the memory of its last response.
-      socket.write(last, () => {
-        if (socket.writableLength === 0) this.releaseInFlight();
-      });
+      this.#onWritten ??= () => {
+        if (socket.writableLength > 0) return;
+        this.releaseInFlight();
+        this.#onEmpty?.();
+      };
+      socket.write(last, this.#onWritten);
     }
     if (isList) socket.uncork();
   }

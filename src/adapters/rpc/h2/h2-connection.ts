@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net';
 import { Code } from '#core/base/etcd-error.ts';
-import { SMALL_RESPONSE_BYTES, type Holder } from '#server/callers/memory-budget.ts';
+import { SMALL_RESPONSE_BYTES, type Holder, type MemoryBudget } from '#server/callers/memory-budget.ts';
 import type { Limit } from '#server/callers/refusals.ts';
 import { peerOf } from '../connection.ts';
 import { type PingPolicy, pingPolicy, TOO_MANY_PINGS } from '../ping-policy.ts';
@@ -42,8 +42,9 @@ import type { Refusal } from './request-refusal.ts';
 import { ResponseEncoder } from './response-encoder.ts';
 import { SendScheduler } from './send-scheduler.ts';
 import type { WriteScheduler, ScheduledWriter } from './write-scheduler.ts';
-import { WRITE_CHUNK_BYTES, SocketCapacity } from './socket-capacity.ts';
+import { SMALL_WRITE_CHUNK_BYTES, SocketCapacity } from './socket-capacity.ts';
 import { StreamTable } from './stream-table.ts';
+import { Uploads } from './uploads.ts';
 
 /** The connection's receive window: bytes that the client may send on all streams ahead of the server's reads. */
 const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024;
@@ -69,6 +70,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   readonly encoder = new ResponseEncoder();
   readonly scheduler = new SendScheduler();
   readonly receiveWindow: ReceiveWindow;
+  readonly uploads: Uploads;
+  readonly budget: MemoryBudget;
   readonly maxReceiveBytes: number;
   isFlushDue = false;
   readonly #owner: ConnectionOwner;
@@ -106,8 +109,10 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.#owner = owner;
     const { options } = owner;
     this.peer = peerOf(socket);
-    this.writer = new FrameWriter({ zeroCopy: !this.peer.isTls });
-    this.#capacity = new SocketCapacity(options.clock, this.peer.isTls);
+    this.writer = new FrameWriter({ zeroCopy: !this.peer.isTls, onEmpty: () => this.#onEmpty() });
+    this.budget = options.held;
+    this.#capacity = new SocketCapacity(options.clock, this.peer.isTls, options.held.pool);
+    this.uploads = new Uploads(options.held.requests, this.peer.connection, () => this.#readScheduler.pause());
     this.receiveWindow = new ReceiveWindow(CONNECTION_WINDOW_BYTES, options.held, options.clock, (bytes) => {
       if (this.#isClosed) return;
       this.writer.windowUpdate(0, bytes);
@@ -129,7 +134,10 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     });
     this.#timers = new ConnectionTimers(this, options);
     options.held.join(this);
-    socket.on('data', (chunk: Buffer) => this.#readScheduler.feed(chunk));
+    socket.on('data', (chunk: Buffer) => {
+      options.held.received(chunk.length);
+      this.#readScheduler.feed(chunk);
+    });
     socket.on('drain', () => this.#onDrain());
     socket.on('error', () => this.#close());
     socket.on('end', () => this.#close());
@@ -140,9 +148,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   // ---- ScheduledWriter ----
 
   get hasChunk(): boolean {
-    return (
-      !this.#isClosed && this.scheduler.hasReady && this.scheduler.window > 0 && this.#hasCapacity(WRITE_CHUNK_BYTES)
-    );
+    return !this.#isClosed && this.scheduler.hasReady && this.scheduler.window > 0 && this.#hasCapacity();
   }
 
   get isStreaming(): boolean {
@@ -152,13 +158,17 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   flush(): boolean {
     const hasResponded = this.#hasResponded;
     this.#hasResponded = false;
-    if (!this.#isClosed) this.#write(this.scheduler.nextBytes <= SHORT_BYTES_MAX ? WRITE_CHUNK_BYTES : 0);
+    if (this.#isClosed) return hasResponded;
+    this.#growChunk();
+    this.#write(this.scheduler.nextBytes <= SHORT_BYTES_MAX ? this.#capacity.writeChunkBytes : 0);
     return hasResponded;
   }
 
   sendChunk(isQuiet: boolean): void {
+    const capacity = this.#capacity;
+    this.#growChunk();
     // After GOAWAY, the last write chunk has only LINGER_MS to be sent, so keep it small.
-    this.#write(isQuiet && !this.#isGoingAway ? this.#capacity.writeChunkBytesMax : WRITE_CHUNK_BYTES);
+    this.#write(isQuiet && !this.#isGoingAway ? capacity.writeChunkBytesMax : capacity.writeChunkBytes);
   }
 
   // ---- Towards the transport ----
@@ -200,7 +210,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
 
   mayWrite(bytes: number): boolean {
     this.#hasResponded = true;
-    return bytes <= this.scheduler.window && this.#hasCapacity(WRITE_CHUNK_BYTES);
+    if (bytes > this.scheduler.window) return false;
+    return this.#hasCapacity() || (this.#growChunk() && this.#hasCapacity());
   }
 
   written(): void {
@@ -223,6 +234,18 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   get admittedBytes(): number {
     if (this.#heldBytes <= SMALL_RESPONSE_BYTES) return 0;
     return this.#streams.all().reduce((sum, stream) => sum + (stream.admittedBytes ?? 0), 0);
+  }
+
+  get sharedBytes(): number {
+    return this.#streams.all().reduce((sum, stream) => sum + (stream.sharedBytes ?? 0), 0);
+  }
+
+  get waitingBytes(): number {
+    return this.#streams.all().reduce((sum, stream) => sum + (stream.waitingBytes ?? 0), 0);
+  }
+
+  get isPaused(): boolean {
+    return this.uploads.isPaused;
   }
 
   get pendingBytes(): number {
@@ -536,12 +559,23 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     const { pendingBytes } = writer;
     writer.flushTo(this.#socket);
     this.#updateSocketBacklog(pendingBytes);
+    if (!scheduler.hasReady || scheduler.window <= 0) this.#capacity.idle();
     if (this.#capacity.bytes > SOCKET_BYTES_MAX) this.#resumeReading ??= this.#readScheduler.pause();
     if (this.#isGoingAway && this.#streams.size === 0) this.#end();
   }
 
+  #growChunk(): boolean {
+    return this.#capacity.grow(this.#capacity.bytes + this.writer.pendingBytes + this.scheduler.nextBytes);
+  }
+
+  /** A small chunk is below the socket's high-water mark, so no 'drain' follows it. */
+  #onEmpty(): void {
+    if (this.#capacity.bytes >= SMALL_WRITE_CHUNK_BYTES) this.#onDrain();
+  }
+
   #onDrain(): void {
     this.#updateSocketBacklog(0);
+    if (!this.scheduler.hasReady) this.#capacity.idle();
     if (this.#socket.writableLength === 0) this.writer.releaseInFlight();
     if (this.scheduler.hasReady) this.#owner.writeScheduler.drained(this);
     const resume = this.#resumeReading;
@@ -554,7 +588,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     if (change !== 0) this.memoryChanged(change);
   }
 
-  #hasCapacity(writeChunkBytes: number): boolean {
+  #hasCapacity(writeChunkBytes = this.#capacity.writeChunkBytes): boolean {
     return this.#capacity.bytes + this.writer.pendingBytes < writeChunkBytes;
   }
 
@@ -594,6 +628,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.#timers.stop();
     this.#pingAcks.stop();
     this.writer.clear();
+    this.#capacity.close();
     this.#updateSocketBacklog(0);
     for (const stream of this.#streams.all()) stream.reset();
     if (this.#headerBlock !== undefined) this.memoryChanged(-this.#headerBlock.bytes);

@@ -1,6 +1,6 @@
 /** One gRPC call as an HTTP/2 stream: its state, its send and receive windows, and its frames. */
 
-import { Code, type EtcdError } from '#core/base/etcd-error.ts';
+import { Code, etcdError, type EtcdError } from '#core/base/etcd-error.ts';
 import { SMALL_RESPONSE_BYTES } from '#server/callers/memory-budget.ts';
 import { parseGrpcTimeout } from '../grpc-timeout.ts';
 import { DRAIN_MARK_BYTES } from '../transport.ts';
@@ -14,6 +14,7 @@ import { Outbound } from './outbound.ts';
 import { ErrorCode, FRAME_BYTES_MAX, Flag } from './protocol.ts';
 import type { RequestHeaders } from './request-headers.ts';
 import type { QueuedSender } from './send-scheduler.ts';
+import type { Uploader } from './uploads.ts';
 
 /** Estimated memory of an open stream and its call. */
 const STREAM_BYTES = 2048;
@@ -25,7 +26,7 @@ interface PendingStatus {
   readonly message: string;
 }
 
-export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
+export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, Uploader {
   readonly id: number;
   readonly metadata: RpcMetadata;
   readonly timeoutMs: number | undefined;
@@ -55,6 +56,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   readonly #baseBytes: number;
   /** The request's size as last reported to the receive window. */
   #pendingBytes = 0;
+  /** Memory reserved for the incomplete message. */
+  #uploadBytes = 0;
   /** Whether the response comes from a large read. */
   #isAdmitted = false;
 
@@ -84,7 +87,32 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   }
 
   get admittedBytes(): number {
-    return this.#isAdmitted ? (this.#outbound?.heldBytes ?? 0) : 0;
+    return this.#isAdmitted ? this.backlogBytes : 0;
+  }
+
+  get sharedBytes(): number {
+    return this.#isAdmitted ? 0 : (this.#outbound?.sharedBytes ?? 0);
+  }
+
+  get waitingBytes(): number {
+    return this.#isRemoteClosed && !this.#areHeadersSent && this.backlogBytes === 0 ? this.#baseBytes : 0;
+  }
+
+  // ---- Uploader ----
+
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  setUploadBytes(bytes: number): void {
+    this.#uploadBytes = bytes;
+    this.#account();
+  }
+
+  refuseUpload(): void {
+    this.#inbound?.discard();
+    this.#owner.refused('pending-requests', 'no memory for the request');
+    this.#fail(etcdError('TooManyRequests'));
   }
 
   // ---- Frames from the client ----
@@ -100,7 +128,9 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
       // Copy unless the request ends here: the call may retain the message, and a view would pin the receive buffer.
       this.#receiver?.message(isEnd ? message : new Uint8Array(message));
     } else {
-      this.#input().data(buf, start, end);
+      const inbound = this.#input();
+      inbound.data(buf, start, end);
+      if (this.#uploadBytes > 0 && !inbound.isWithinMessage) this.#owner.uploads.end(this);
     }
     if (isEnd) this.endOfRequest();
     else if (!this.#isOver) this.#openWindow();
@@ -160,7 +190,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
 
   sendSegments(message: BufferList): void {
     if (this.#isEnding || this.#isOver) return;
-    this.#outbound ??= new Outbound();
+    const { shared, sharedAdmitted } = this.#owner.budget;
+    this.#outbound ??= new Outbound(this.#isAdmitted ? sharedAdmitted : shared);
     this.#outbound.pushSegments(message);
     this.#queued(this.#outbound);
   }
@@ -236,6 +267,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
       this.#owner.maxReceiveBytes,
       (error) => this.#fail(error),
       () => this.#account(),
+      (bytes) => !this.#isOver && this.#owner.uploads.begin(this, bytes),
     );
     return this.#inbound;
   }
@@ -247,7 +279,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   }
 
   #enqueue(head: Uint8Array, tail: Uint8Array | undefined): void {
-    this.#outbound ??= new Outbound();
+    this.#outbound ??= new Outbound(this.#owner.budget.shared);
     this.#outbound.push(head, tail);
     this.#queued(this.#outbound);
   }
@@ -305,7 +337,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     const requestBytes = this.#receiver?.heldBytes ?? 0;
     // Until the client ends the stream, the request waits for the client and not for the server.
     this.#setPending(this.#isRemoteClosed ? requestBytes : 0);
-    const held = this.#baseBytes + (this.#inbound?.heldBytes ?? 0) + (this.#outbound?.heldBytes ?? 0) + requestBytes;
+    const inboundBytes = this.#inbound?.heldBytes(this.#uploadBytes) ?? 0;
+    const held = this.#baseBytes + inboundBytes + this.backlogBytes + requestBytes;
     if (held === this.#reportedBytes) return;
     this.#owner.memoryChanged(held - this.#reportedBytes);
     this.#reportedBytes = held;
@@ -322,6 +355,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     this.#isOver = true;
     this.#isEnding = true;
     this.#outbound?.clear();
+    if (this.#uploadBytes > 0) this.#owner.uploads.end(this);
     this.#owner.memoryChanged(-this.#reportedBytes);
     this.#reportedBytes = 0;
     this.#setPending(0);

@@ -18,6 +18,7 @@ interface QueuedMessage {
 const QUEUED_OVERHEAD_BYTES = 128;
 
 export class Inbound implements MessageSink {
+  readonly reserve: (bytes: number) => boolean;
   readonly #receiver: () => CallReceiver | undefined;
   readonly #encoding: string | undefined;
   readonly #bytesMax: number;
@@ -36,7 +37,7 @@ export class Inbound implements MessageSink {
 
   /**
    * `receiver` returns undefined once the call has ended. `fail` ends the call. `changed` is called when heldBytes may
-   * have changed asynchronously.
+   * have changed asynchronously. `reserve`: see MessageSink.
    */
   constructor(
     receiver: () => CallReceiver | undefined,
@@ -44,7 +45,9 @@ export class Inbound implements MessageSink {
     bytesMax: number,
     fail: (error: EtcdError) => void,
     changed: () => void,
+    reserve: (bytes: number) => boolean,
   ) {
+    this.reserve = reserve;
     this.#receiver = receiver;
     this.#encoding = encoding;
     this.#bytesMax = bytesMax;
@@ -57,9 +60,18 @@ export class Inbound implements MessageSink {
     return this.#isPaused;
   }
 
-  /** Memory used by queued and partially received messages. */
-  get heldBytes(): number {
-    return this.#heldBytes + this.#assembler.heldBytes;
+  get isWithinMessage(): boolean {
+    return this.#assembler.isWithinMessage;
+  }
+
+  /** Memory used by queued messages, and by the incomplete one, for which `reservedBytes` are reserved. */
+  heldBytes(reservedBytes: number): number {
+    return this.#heldBytes + Math.max(this.#assembler.heldBytes, reservedBytes);
+  }
+
+  /** Ignores all further input. */
+  discard(): void {
+    this.#isBroken = true;
   }
 
   data(buf: Buffer, start: number, end: number): void {

@@ -3,6 +3,7 @@
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import { messageTooLarge } from '../dispatcher.ts';
 import { MESSAGE_PREFIX_BYTES } from './frame-writer.ts';
+import { FRAME_BYTES_MAX } from './protocol.ts';
 
 /**
  * A message's buffer starts at most this large, whatever length the client declares, and grows by a factor of GROWTH as
@@ -14,6 +15,8 @@ const GROWTH = 8;
 export interface MessageSink {
   /** `bytes` may be a view of a receive buffer. */
   assembled(bytes: Buffer, isCompressed: boolean): void;
+  /** A message that is longer than a frame begins. Returns false if the sink has refused it. */
+  reserve?(bytes: number): boolean;
   /** The stream must end with this error. */
   assemblyFailed(error: EtcdError): void;
 }
@@ -83,6 +86,7 @@ export class MessageAssembler {
       this.#sink.assemblyFailed(messageTooLarge(this.#length, this.#bytesMax));
       return -1;
     }
+    if (this.#length > FRAME_BYTES_MAX && this.#sink.reserve?.(this.#length) === false) return -1;
     this.#body = Buffer.allocUnsafeSlow(Math.min(this.#length, FIRST_ALLOCATION_BYTES));
     this.#bodyBytes = 0;
     if (this.#length === 0) this.#complete(this.#body);

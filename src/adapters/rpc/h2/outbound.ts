@@ -2,6 +2,7 @@
 
 import { FramedBlock, GAP_BYTES, PAYLOAD_BYTES, STRIDE_BYTES } from '#core/base/framed-block.ts';
 import { Queue } from '#core/base/queue.ts';
+import type { SharedBuffers } from '#server/callers/shared-buffers.ts';
 import type { BufferList } from '../transport.ts';
 import { type FrameWriter, MESSAGE_PREFIX_BYTES, putMessagePrefix } from './frame-writer.ts';
 
@@ -23,16 +24,22 @@ export class Outbound {
    * would outweigh all other memory.
    */
   #own: Map<Uint8Array, ArrayBufferLike> | undefined;
-  /** Size of the largest block since the queue was last empty. It bounds the memory that written bytes still pin. */
-  #blockBytes = 0;
+  readonly #shared: SharedBuffers | undefined;
+  /** The queued segments that other streams may have queued too, in order, and their unsent bytes. */
+  #sharedSegments: Queue<Uint8Array | FramedBlock> | undefined;
+  #sharedBytes = 0;
+
+  /** `shared` counts each large segment in full until its last byte is written. */
+  constructor(shared?: SharedBuffers) {
+    this.#shared = shared;
+  }
+
+  get sharedBytes(): number {
+    return this.#sharedBytes;
+  }
 
   get bytes(): number {
     return this.#bytes;
-  }
-
-  /** Memory used by the queue, excluding the unused end of each message's last block. */
-  get heldBytes(): number {
-    return this.#bytes === 0 ? 0 : this.#bytes + this.#blockBytes;
   }
 
   /**
@@ -52,8 +59,8 @@ export class Outbound {
     putMessagePrefix(prefix, 0, length);
     if (isCopied) prefix.set(head, MESSAGE_PREFIX_BYTES);
     this.#segments.push(prefix);
-    if (!isCopied) this.#segments.push(head);
-    if (tail !== undefined && tail.length > 0) this.#segments.push(tail);
+    if (!isCopied) this.#pushShared(head);
+    if (tail !== undefined && tail.length > 0) this.#pushShared(tail);
     this.#bytes += MESSAGE_PREFIX_BYTES + length;
   }
 
@@ -61,21 +68,27 @@ export class Outbound {
     const prefix = Buffer.allocUnsafe(MESSAGE_PREFIX_BYTES);
     putMessagePrefix(prefix, 0, length);
     this.#segments.push(prefix);
-    if (this.#bytes === 0) this.#blockBytes = 0;
     for (let at = 0; at < segments.length; at++) {
       const block = isOwn ? FramedBlock.at(segments, at) : undefined;
       if (block !== undefined) {
-        this.#segments.push(block);
-        this.#blockBytes = Math.max(this.#blockBytes, block.bytes.buffer.byteLength);
+        this.#pushShared(block);
         at += block.segments.length - 1;
         continue;
       }
       const segment = segments[at] as Uint8Array;
       if (segment.length === 0) continue;
-      this.#segments.push(segment);
+      this.#pushShared(segment);
       if (isOwn && segment.length >= FREED_BYTES_MIN) (this.#own ??= new Map()).set(segment, segment.buffer);
     }
     this.#bytes += MESSAGE_PREFIX_BYTES + length;
+  }
+
+  #pushShared(segment: Uint8Array | FramedBlock): void {
+    this.#segments.push(segment);
+    if (this.#shared === undefined || segment.length <= COPIED_BYTES_MAX) return;
+    this.#shared.retain(segment);
+    (this.#sharedSegments ??= new Queue()).push(segment);
+    this.#sharedBytes += segment.length;
   }
 
   pushBytes(segment: Uint8Array): void {
@@ -125,6 +138,7 @@ export class Outbound {
   #pass(first: Uint8Array | FramedBlock, bytes: number, writer: Pick<FrameWriter, 'freeAfterWrite'>): void {
     this.#bytes -= bytes;
     this.#offset += bytes;
+    if (first === this.#sharedSegments?.peek()) this.#passShared(bytes, this.#offset === first.length);
     if (this.#offset < first.length) return;
     this.#segments.shift();
     this.#offset = 0;
@@ -132,7 +146,14 @@ export class Outbound {
     else if (this.#own?.delete(first)) writer.freeAfterWrite(first);
   }
 
+  #passShared(bytes: number, isLast: boolean): void {
+    this.#sharedBytes -= bytes;
+    this.#shared?.dequeued(bytes);
+    if (isLast) this.#shared?.release(this.#sharedSegments?.shift() as Uint8Array | FramedBlock);
+  }
+
   clear(): void {
+    while ((this.#sharedSegments?.size ?? 0) > 0) this.#passShared(this.#sharedBytes, true);
     this.#segments.clear();
     this.#own = undefined;
     this.#offset = 0;

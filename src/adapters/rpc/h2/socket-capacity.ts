@@ -2,10 +2,17 @@
  * Chooses how many bytes a connection writes to its socket at once (a write chunk). Large writes cost less per byte,
  * but they delay everything behind them, including keepalive ping acknowledgements. So a client gets large writes only
  * after it has shown that it reads fast.
+ *
+ * A chunk also takes memory: while the socket is blocked, and over TLS until the connection closes, because Node never
+ * shrinks its buffer for encrypted output. So a connection writes small chunks unless the pool grants it that memory.
  */
 
 import type { Clock } from '#core/ports/clock.ts';
+import type { ClientPool } from '#server/callers/client-pool.ts';
 
+export const SMALL_WRITE_CHUNK_BYTES = 16 * 1024;
+/** A TLS connection cannot return its grant, so it gets none for less output than this. */
+const TLS_GRANT_BYTES_MIN = 1024 * 1024;
 /** The default write chunk. Once the socket holds this many bytes, streams keep their data queued. */
 export const WRITE_CHUNK_BYTES = 256 * 1024;
 /** Over TLS, a larger chunk gains nothing, and Node keeps a buffer of this size for the life of the connection. */
@@ -19,15 +26,21 @@ const DELAY_MS = 50;
 
 export class SocketCapacity {
   readonly #clock: Clock;
+  readonly #isTls: boolean;
+  readonly #pool: ClientPool;
   readonly #largeBytes: number;
+  #hasGrant = false;
   #bytes = 0;
+  #writtenBytes = 0;
   /** Bytes written in full chunks since the last delay. */
   #promptBytes = 0;
   /** Time since which the socket has held a full chunk. Undefined while it holds less. */
   #fullSinceMs: number | undefined;
 
-  constructor(clock: Clock, isTls: boolean) {
+  constructor(clock: Clock, isTls: boolean, pool: ClientPool) {
     this.#clock = clock;
+    this.#isTls = isTls;
+    this.#pool = pool;
     this.#largeBytes = isTls ? LARGE_TLS_WRITE_CHUNK_BYTES : LARGE_WRITE_CHUNK_BYTES;
   }
 
@@ -36,9 +49,32 @@ export class SocketCapacity {
     return this.#bytes;
   }
 
+  get writeChunkBytes(): number {
+    return this.#hasGrant ? WRITE_CHUNK_BYTES : SMALL_WRITE_CHUNK_BYTES;
+  }
+
   /** The largest write chunk that this client may get. */
   get writeChunkBytesMax(): number {
-    return this.#promptBytes >= PROVEN_BYTES ? this.#largeBytes : WRITE_CHUNK_BYTES;
+    return this.#hasGrant && this.#promptBytes >= PROVEN_BYTES ? this.#largeBytes : this.writeChunkBytes;
+  }
+
+  /** Asks for a grant if `waitingBytes` exceed a small chunk. Returns whether the chunk has grown. */
+  grow(waitingBytes: number): boolean {
+    if (this.#hasGrant || waitingBytes < SMALL_WRITE_CHUNK_BYTES) return false;
+    const outputBytes = this.#writtenBytes + waitingBytes;
+    if (this.#isTls && outputBytes < TLS_GRANT_BYTES_MIN) return false;
+    this.#hasGrant = this.#pool.tryAddLargeWriter(outputBytes >= PROVEN_BYTES);
+    return this.#hasGrant;
+  }
+
+  /** Call when no data can be written. */
+  idle(): void {
+    if (!this.#isTls && this.#bytes === 0) this.close();
+  }
+
+  close(): void {
+    if (this.#hasGrant) this.#pool.removeLargeWriter();
+    this.#hasGrant = false;
   }
 
   /**
@@ -48,6 +84,7 @@ export class SocketCapacity {
   note(writtenBytes: number, bytes: number): number {
     const change = Math.max(bytes, WRITE_CHUNK_BYTES) - Math.max(this.#bytes, WRITE_CHUNK_BYTES);
     this.#bytes = bytes;
+    this.#writtenBytes += writtenBytes;
     if (writtenBytes >= WRITE_CHUNK_BYTES) this.#promptBytes += writtenBytes;
     if (bytes >= WRITE_CHUNK_BYTES) {
       this.#fullSinceMs ??= this.#clock.monotonicMs();

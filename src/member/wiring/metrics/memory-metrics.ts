@@ -33,7 +33,7 @@ export function collectMemoryMetrics(
     ['raft-log', () => member.raft.logBytes],
     ['pending-writes', () => member.server.proposals.bytes],
     ['watch-index', () => member.hub.stats.missedBytes],
-    ['clients', () => budget.total + budget.pool.usedBytes],
+    ['clients', () => budget.total + budget.requests.waitingBytes + budget.pool.usedBytes],
   ]);
   const help = 'Memory that each consumer uses. "unaccounted" is the rest of the anonymous memory.';
   const used = registry.gauges('quorate_memory_used_bytes', help, ['consumer']);

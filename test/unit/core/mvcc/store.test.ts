@@ -1,4 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { RangeResponseBuilder } from '#core/apply/range-response-builder.ts';
+import { RangeResponseJob } from '#core/apply/range-response-job.ts';
 import { fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import { decodeKeyValue } from '#core/mvcc/key-value.ts';
@@ -221,6 +223,22 @@ describe('MvccStore', () => {
     for (let found = cursor.seek(new Uint8Array(1)); found; found = cursor.next()) rows++;
     expect(rows).toBe(rig.model.rows.length);
     expect(run(reopened.hashKvJob(0)).hash).toBe(rig.model.hashKv(0).hash);
+  });
+
+  test.each([
+    ['ascending', {}],
+    ['descending', { sortOrder: 2 }],
+  ])('adds a bounded number of bytes per step to the response of a range, %s', (_, order) => {
+    const rig = StoreRig.inMemory();
+    for (let i = 0; i < 40; i++) put(rig, `k${i}`, 'v'.repeat(100_000));
+    const query = toQuery(modelQuery('k', 'l', order));
+    const job = new RangeResponseJob(new RangeResponseBuilder(), (taker) => rig.store.rangeJob(query, taker));
+    for (let before = 0, isDone = false; !isDone; before = job.heldBytes) {
+      isDone = job.step(65_536);
+      expect(job.heldBytes - before).toBeLessThan(1_600_000);
+    }
+    expect([job.result().count, job.heldBytes > 4_000_000]).toEqual([40, true]);
+    job.close();
   });
 
   test('does bounded work per step of a range, of a compaction and of a hash', () => {

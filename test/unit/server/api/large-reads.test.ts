@@ -50,11 +50,11 @@ class Client implements Caller {
   }
 }
 
-function rig(bytesMax = 1e12) {
+function rig(bytesMax = 1e12, poolBytes = Infinity) {
   const clock = new ManualClock();
   // Every clock read uses up a complete time slice.
   clock.costMs = 1;
-  const held = new MemoryBudget(clock, bytesMax);
+  const held = new MemoryBudget(clock, bytesMax, undefined, poolBytes);
   const jobs = new JobRunner(clock, () => false);
   const reads = new LargeReads(jobs, held, clock);
   const done: string[] = [];
@@ -240,4 +240,14 @@ describe('LargeReads', () => {
     expect(done).toEqual(['oldest', 'younger']);
     expect(held.total).toBe(0);
   });
+});
+
+it('serves a response above the budget if it fits into the memory for clients, and refuses a larger one', async () => {
+  const { held, done, start, settle } = rig(20, 100);
+  void start(new Client('a'), 'fitting', 90);
+  await settle();
+  void start(new Client('a'), 'huge', 200);
+  await settle();
+  expect(done).toEqual(['fitting', expect.stringMatching(/^huge: .*does not fit into the member's memory/)]);
+  expect([held.total, held.refusals.count('response-size')]).toEqual([0, 1]);
 });

@@ -35,6 +35,27 @@ test('frame buffers are reused with a socket that consumes its bytes later', () 
   expect(socket.buffers.size).toBeLessThan(5);
 });
 
+test('an idle connection keeps no frame buffer once its last write has completed', () => {
+  const buffers = new Set<ArrayBufferLike>();
+  for (let i = 0; i < 100; i++) {
+    let onWritten: (() => void) | undefined;
+    const socket = {
+      writableLength: 0,
+      write(bytes: Buffer, done?: () => void): void {
+        socket.writableLength = bytes.length;
+        buffers.add(bytes.buffer);
+        onWritten = done;
+      },
+    };
+    const writer = new FrameWriter();
+    writer.message(1, 0, new Uint8Array(100), undefined);
+    writer.flushTo(socket as unknown as Socket);
+    socket.writableLength = 0;
+    onWritten?.();
+  }
+  expect(buffers.size).toBe(1);
+});
+
 test('a buffer is not reused while the socket still holds it', () => {
   const socket = new LateSocket();
   const writer = new FrameWriter();

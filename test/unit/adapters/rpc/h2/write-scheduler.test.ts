@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { ClientPool } from '#server/callers/client-pool.ts';
 import { WriteScheduler } from '#adapters/rpc/h2/write-scheduler.ts';
 import { WRITE_CHUNK_BYTES, SocketCapacity } from '#adapters/rpc/h2/socket-capacity.ts';
 import { FakeClock } from '../fake-clock.ts';
@@ -70,7 +71,8 @@ describe('WriteScheduler', () => {
 describe('SocketCapacity', () => {
   it('allows large chunks only while the client reads fast', () => {
     const clock = new FakeClock();
-    const capacity = new SocketCapacity(clock, false);
+    const capacity = new SocketCapacity(clock, false, new ClientPool(1e6));
+    capacity.grow(WRITE_CHUNK_BYTES);
     const send = (chunks: number, ms: number): number => {
       for (let i = 0; i < chunks; i++) {
         capacity.note(WRITE_CHUNK_BYTES, WRITE_CHUNK_BYTES);
@@ -85,8 +87,25 @@ describe('SocketCapacity', () => {
     expect(send(1, 200)).toBe(WRITE_CHUNK_BYTES);
   });
 
+  it.each([false, true])(
+    'needs a grant for more than small chunks, and keeps it while idle only over TLS: %s',
+    (isTls) => {
+      const pool = new ClientPool(1024 ** 2, 16 * 1024 ** 2);
+      const [first, second] = [0, 1].map(() => new SocketCapacity(new FakeClock(), isTls, pool)) as [
+        SocketCapacity,
+        SocketCapacity,
+      ];
+      expect([first.grow(2e6), second.grow(2e6)]).toEqual([true, false]);
+      expect([first.writeChunkBytes, second.writeChunkBytesMax]).toEqual([WRITE_CHUNK_BYTES, 16 * 1024]);
+      first.idle();
+      expect(pool.usedBytes > 0).toBe(isTls);
+      first.close();
+      expect(pool.usedBytes).toBe(0);
+    },
+  );
+
   it('reports changes in the bytes that a socket buffers beyond one chunk', () => {
-    const capacity = new SocketCapacity(new FakeClock(), false);
+    const capacity = new SocketCapacity(new FakeClock(), false, new ClientPool(1e6));
     const changes = [100, WRITE_CHUNK_BYTES + 70, WRITE_CHUNK_BYTES + 20, 0].map((bytes) => capacity.note(0, bytes));
     expect(changes).toEqual([0, 70, -50, -20]);
   });

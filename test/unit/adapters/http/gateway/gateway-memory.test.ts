@@ -1,0 +1,98 @@
+/** What gateway calls keep in memory. */
+import { queryObjects } from 'node:v8';
+import { expect, test } from 'vitest';
+import { JsonGateway } from '#adapters/http/gateway/gateway.ts';
+import type { GatewayTransportCall } from '#adapters/http/gateway/ports.ts';
+import type { HttpResponse } from '#adapters/http/http-message.ts';
+import { encodeKeyValue } from '#core/gen/mvccpb.ts';
+import { encodeRangeResponse } from '#core/gen/rpc.ts';
+import { MemoryBudget } from '#server/callers/memory-budget.ts';
+import { ManualClock } from '../../../../support/manual-clock.ts';
+
+const MIB = 1024 ** 2;
+const nextIteration = (): Promise<void> => new Promise(setImmediate);
+
+function rig(callsMax: number) {
+  const clock = new ManualClock();
+  const budget = new MemoryBudget(clock, 4 * MIB, undefined, 16 * MIB);
+  const calls: GatewayTransportCall[] = [];
+  const open = (_: string, call: GatewayTransportCall) => {
+    calls.push(call);
+    return { message() {}, halfClosed() {}, reset() {}, drained() {} };
+  };
+  const gateway = new JsonGateway({ maxReceiveBytes: 2 * MIB, open }, budget, callsMax);
+  const put = (valueChars: number, path = '/v3/kv/put'): Promise<HttpResponse> => {
+    const json = Buffer.from(`{"value":"${'A'.repeat(valueChars)}"}`);
+    async function* body(): AsyncGenerator<Uint8Array> {
+      for (let at = 0; at < json.length; at += 65_536) yield json.subarray(at, at + 65_536);
+    }
+    return gateway.handle({
+      method: 'POST',
+      path,
+      query: new URLSearchParams(),
+      search: '',
+      isTls: false,
+      header: (name) => (name === 'content-length' ? String(json.length) : undefined),
+      body: body(),
+      signal: new AbortController().signal,
+      abort: () => {},
+    });
+  };
+  /** Resolves to the next call that the gateway has opened. */
+  const next = async (): Promise<GatewayTransportCall> => {
+    for (; ; await nextIteration()) {
+      const call = calls.shift();
+      if (call !== undefined) return call;
+      clock.advance(5);
+    }
+  };
+  return { budget, put, next };
+}
+
+test('a call that has waited for a slot leaves no abort signal behind', async () => {
+  const { put, next } = rig(1);
+  const count = (): number => queryObjects(AbortSignal, { format: 'count' });
+  const before = count();
+  const responses = Array.from({ length: 100 }, () => put(4));
+  for (const _ of responses) (await next()).sendUnary(new Uint8Array());
+  await Promise.all(responses);
+  await nextIteration();
+  expect(count() - before).toBeLessThan(10);
+});
+
+test('large bodies wait for memory, and are counted until their response', async () => {
+  const { budget, put, next } = rig(100);
+  const responses = Array.from({ length: 10 }, () => put(MIB));
+  for (const _ of responses) {
+    const call = await next();
+    expect(budget.pendingBytes).toBeGreaterThan(MIB);
+    expect(budget.total).toBeLessThan(8 * MIB);
+    call.sendUnary(new Uint8Array());
+  }
+  expect((await Promise.all(responses)).map(({ status }) => status)).toEqual(responses.map(() => 200));
+  expect([budget.total, budget.pendingBytes]).toEqual([0, 0]);
+});
+
+test('calls that share a large response print it a few at a time', async () => {
+  const { budget, put, next } = rig(100);
+  const message = encodeRangeResponse({ kvs: [encodeKeyValue({ value: new Uint8Array(MIB) })] });
+  const responses = Array.from({ length: 10 }, () => put(4, '/v3/kv/range'));
+  for (const _ of responses) (await next()).sendUnary(message);
+  let [unread, unreadMax] = [0, 0];
+  const read = async (response: Promise<HttpResponse>): Promise<void> => {
+    const { body } = await response;
+    unreadMax = Math.max(unreadMax, ++unread);
+    for await (const _ of body) await nextIteration();
+    unread--;
+  };
+  await Promise.all(responses.map(read));
+  expect(unreadMax).toBeLessThan(5);
+  expect(budget.total).toBe(0);
+});
+
+test('a response is refused if it does not fit into the memory as JSON', async () => {
+  const { put, next } = rig(1);
+  const response = put(4, '/v3/kv/range');
+  (await next()).sendUnary({ segments: [new Uint8Array(5 * MIB)], length: 5 * MIB });
+  expect(await response).toMatchObject({ status: 429, body: expect.stringContaining('does not fit') });
+});

@@ -1,0 +1,45 @@
+import { expect, test } from 'vitest';
+import { limitGarbage } from '#adapters/platform/garbage-limit.ts';
+import { planMemory } from '#server/memory-plan.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+const MIB = 1024 ** 2;
+
+function rig(liveMib: number) {
+  const clock = new ManualClock();
+  const plan = planMemory({ availableBytes: 512 * MIB, cpus: 2 });
+  const state = { garbageBytes: 0, peakBytes: 0, collections: 0 };
+  const usedBytes = (): number => liveMib * MIB + state.garbageBytes;
+  const collect = (): void => {
+    state.garbageBytes = 0;
+    state.collections++;
+  };
+  const { stop } = limitGarbage(clock, plan, { usedBytes, processBytes: usedBytes, collect });
+  clock.advance(1000);
+  const allocate = (mib: number): void => {
+    for (let i = 0; i < 4 * mib; i++) {
+      state.garbageBytes += MIB / 4;
+      state.peakBytes = Math.max(state.peakBytes, state.garbageBytes);
+      clock.advance(1);
+    }
+  };
+  return { clock, plan, state, stop, allocate };
+}
+
+test('garbage stays within its share when the memory is nearly used up', () => {
+  const { plan, state, allocate } = rig(400);
+  allocate(1000);
+  expect(state.peakBytes).toBeLessThanOrEqual(plan.consumers.garbage);
+  expect(state.collections).toBeLessThan(32);
+});
+
+test.each([
+  ['memory is ample', 50, 200],
+  ['nothing is allocated', 500, 0],
+])('no collection is forced while %s', (_, liveMib, allocatedMib) => {
+  const { clock, state, stop, allocate } = rig(liveMib);
+  allocate(allocatedMib);
+  clock.advance(60_000);
+  stop();
+  expect([state.collections, clock.hasTimers]).toEqual([0, false]);
+});
