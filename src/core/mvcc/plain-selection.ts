@@ -12,6 +12,7 @@ import {
   type Demand,
   type KeyValueTaker,
   type RangeQuery,
+  type RemainingWork,
   type SelectedKey,
   type Selection,
 } from './range.ts';
@@ -24,6 +25,7 @@ export class PlainSelection implements Selection {
   readonly kvs: Uint8Array[] = [];
   readonly heldBytes = 0;
   more = false;
+  isEnough: (() => boolean) | undefined;
   readonly #query: RangeQuery;
   readonly #visitor: KeyValueTaker | undefined;
   /** Only the location of each KeyValue is needed. The locations go through #burstRows. */
@@ -39,6 +41,8 @@ export class PlainSelection implements Selection {
   readonly #burstRows: Uint8Array[] = [];
   #burstRowCount = 0;
   readonly #burst: SelectedKey[] = [];
+  /** How many keys of the burst are fetched. A burst of large values takes several steps, and grows meanwhile. */
+  #fetched = 0;
 
   constructor(query: RangeQuery, visitor: KeyValueTaker | undefined) {
     this.#query = query;
@@ -65,24 +69,38 @@ export class PlainSelection implements Selection {
     return this.#isCut ? 'nothing' : 'keys';
   }
 
-  endScan(reader: Reader): undefined {
-    this.#fetchBurst(reader);
+  endScan(reader: Reader): RemainingWork | undefined {
+    if (this.#fetchBurst(reader)) return undefined;
+    const remaining = {
+      isDone: false,
+      work: (units: number, later: Reader): number => {
+        remaining.isDone = this.#fetchBurst(later);
+        return units;
+      },
+    };
+    return remaining;
   }
 
   close(): void {}
 
-  #fetchBurst(reader: Reader): void {
-    for (let at = 0; at < this.#burstRowCount && !this.#endsHere(); at++) {
-      this.#fetchRow(reader, this.#burstRows[at] as Uint8Array);
+  /** Returns false if keys are left for a later step. */
+  #fetchBurst(reader: Reader): boolean {
+    const count = this.#isBare ? this.#burstRowCount : this.#burst.length;
+    for (; this.#fetched < count && !this.#endsHere(); this.#fetched++) {
+      if (this.isEnough?.() === true) return false;
+      if (this.#isBare) this.#fetchRow(reader, this.#burstRows[this.#fetched] as Uint8Array);
+      else this.#fetchKey(reader, this.#burst[this.#fetched] as SelectedKey);
     }
+    this.#fetched = 0;
     this.#burstRowCount = 0;
-    for (const { key, version } of this.#burst) {
-      if (this.#endsHere()) break;
-      if (this.#query.keysOnly) this.#give(withoutValue(key, version));
-      else if (this.#visitor === undefined) this.kvs.push(fetchKeyValue(reader, version));
-      else visitKeyValue(reader, version, this.#visitor);
-    }
     this.#burst.length = 0;
+    return true;
+  }
+
+  #fetchKey(reader: Reader, { key, version }: SelectedKey): void {
+    if (this.#query.keysOnly) this.#give(withoutValue(key, version));
+    else if (this.#visitor === undefined) this.kvs.push(fetchKeyValue(reader, version));
+    else visitKeyValue(reader, version, this.#visitor);
   }
 
   #endsHere(): boolean {

@@ -108,6 +108,7 @@ export class RangeJob implements Job<RangeResult> {
   step(units: number, isEnough?: () => boolean): boolean {
     const reader = this.#snapshot ?? this.#source.reader;
     if (this.#phase === 'start') this.#start(reader);
+    this.#selection.isEnough = isEnough;
     let left = units;
     if (this.#phase === 'scan') left -= this.#scanSome(left, reader, isEnough);
     while (left > 0 && this.#phase === 'remaining' && isEnough?.() !== true) {

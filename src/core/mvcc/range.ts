@@ -82,6 +82,8 @@ export interface Selection {
   readonly isLimited: boolean;
   /** See RangeJob.heldBytes. */
   readonly heldBytes: number;
+  /** Set by the job for each step. Once it returns true, the selection may leave values to be fetched later. */
+  isEnough?: (() => boolean) | undefined;
   /** Called with each live key, in key order, while the selection demands keys. */
   take(scan: LiveScan, reader: Reader): Demand;
   /** Returns the work that remains after the scan, if any. */

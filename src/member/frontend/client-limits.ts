@@ -36,7 +36,7 @@ export function clientLimits(
 export function shareWithWatches(budget: MemoryBudget, hub: WatchHub): void {
   const memory = {
     get isExhausted() {
-      return budget.pool.isExhausted;
+      return budget.pool.isExhaustedForWatches;
     },
     get isShort() {
       return budget.unadmittedBytes > budget.max && hub.stats.backlogBytes > budget.max * WATCH_SHARE;

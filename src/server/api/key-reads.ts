@@ -41,12 +41,12 @@ export class KeyReads {
   }
 
   /** Returns whether a response of this size may be sent now. If not, call retry(). */
-  admit({ connection }: Caller, bytes: number): boolean {
+  admit(caller: Caller, bytes: number): boolean {
     if (bytes <= UNCOUNTED_BYTES_MAX) return true;
     const isAdmitted =
       bytes > SMALL_RESPONSE_BYTES
         ? this.#slot.hasFreeSlot && this.#fits()
-        : this.#isWithin(SMALL_FACTOR) && !this.#slot.hasWaiters(connection);
+        : this.#isWithin(SMALL_FACTOR) && (this.#slot.hasFreeSlot || !this.#slot.hasWaiters(caller.connection));
     if (isAdmitted) this.#count(bytes);
     return isAdmitted;
   }

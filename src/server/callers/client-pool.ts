@@ -36,9 +36,14 @@ export class ClientPool {
     return this.#sizeBytes - this.usedBytes;
   }
 
-  /** Whether further connections and watches must be refused. */
+  /** Whether further connections must be refused. */
   get isExhausted(): boolean {
     return this.freeBytes < BUDGET_OVERSHOOT * BUDGET_SHARE_MIN * this.#budgetBytesMax;
+  }
+
+  /** Watches may take a little more, so that a crowd of connections does not lock out those that are open. */
+  get isExhaustedForWatches(): boolean {
+    return this.freeBytes < BUDGET_SHARE_MIN * this.#budgetBytesMax;
   }
 
   connectionsChanged(byBytes: number): void {

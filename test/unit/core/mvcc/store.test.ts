@@ -3,6 +3,7 @@ import { RangeResponseBuilder } from '#core/apply/range-response-builder.ts';
 import { RangeResponseJob } from '#core/apply/range-response-job.ts';
 import { fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
 import { SeededRandom } from '#core/base/random.ts';
+import { decodeRangeResponse } from '#core/gen/rpc.ts';
 import { decodeKeyValue } from '#core/mvcc/key-value.ts';
 import { MvccStore } from '#core/mvcc/store.ts';
 import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
@@ -228,16 +229,20 @@ describe('MvccStore', () => {
   test.each([
     ['ascending', {}],
     ['descending', { sortOrder: 2 }],
+    ['filtered', { minModRevision: 1 }],
   ])('adds a bounded number of bytes per step to the response of a range, %s', (_, order) => {
     const rig = StoreRig.inMemory();
-    for (let i = 0; i < 40; i++) put(rig, `k${i}`, 'v'.repeat(100_000));
+    for (let i = 0; i < 150; i++) put(rig, `k${i}`, 'v'.repeat(40_000));
     const query = toQuery(modelQuery('k', 'l', order));
     const job = new RangeResponseJob(new RangeResponseBuilder(), (taker) => rig.store.rangeJob(query, taker));
     for (let before = 0, isDone = false; !isDone; before = job.heldBytes) {
       isDone = job.step(65_536);
       expect(job.heldBytes - before).toBeLessThan(1_600_000);
     }
-    expect([job.result().count, job.heldBytes > 4_000_000]).toEqual([40, true]);
+    const { kvs } = decodeRangeResponse(Buffer.concat(job.builder.finish()));
+    const keysOf = (rows: readonly Uint8Array[]): string[] => rows.map((kv) => toBinaryString(decodeKeyValue(kv).key));
+    expect(keysOf(kvs)).toEqual(keysOf(rig.store.range(query).kvs));
+    expect([job.result().count, kvs.length]).toEqual([150, 150]);
     job.close();
   });
 

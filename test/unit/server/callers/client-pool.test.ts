@@ -12,6 +12,9 @@ test('connections and watches shrink the budget, and exhaust the pool at a quart
   expect(state()).toEqual([8, false]);
   pool.connectionsChanged(1);
   expect(state()).toEqual([8, true]);
+  expect(pool.isExhaustedForWatches).toBe(false);
+  pool.setWatchBytes(56 * MIB);
+  expect(pool.isExhaustedForWatches).toBe(true);
   pool.setWatchBytes(0);
   pool.connectionsChanged(-64 * MIB);
   expect(state()).toEqual([32, false]);
