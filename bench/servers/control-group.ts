@@ -46,7 +46,7 @@ export class ControlGroup {
    */
   static create(limit: Limit, name = 'server'): ControlGroup | string {
     const tree = IS_UNIFIED ? '' : 'cpuShare' in limit ? 'cpu' : 'device' in limit ? 'blkio' : 'memory';
-    const dir = join(ROOT, tree, `quorate-bench-${process.pid}-${name}`);
+    const dir = join(parentOf(tree), `quorate-bench-${process.pid}-${name}`);
     const isNew = !LIVE.has(dir);
     try {
       if (isNew) mkdirSync(dir);
@@ -96,6 +96,15 @@ export class ControlGroup {
   async remove(): Promise<void> {
     for (let tries = 0; tries < REMOVE_TRIES && !tryRemove(this.#dir); tries++) await sleep(REMOVE_POLL_MS);
   }
+}
+
+/** Under cgroup v1, a new group is a child of this process's own, so that the limits of that one still apply. */
+function parentOf(tree: string): string {
+  if (IS_UNIFIED || !existsSync('/proc/self/cgroup')) return ROOT;
+  const own = new RegExp(`[:,]${tree}(?:,[^:]*)?:(.*)`).exec(readFileSync('/proc/self/cgroup', 'latin1'))?.[1];
+  const dir = join(ROOT, tree, own ?? '');
+  // A container has its own group mounted as the root.
+  return existsSync(dir) ? dir : join(ROOT, tree);
 }
 
 /** Returns whether the group is gone. */

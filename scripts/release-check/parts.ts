@@ -1,6 +1,7 @@
 /** The parts of the release check: what CI omits because it takes too long or needs programs that CI lacks. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { memoryLimitsUnavailable } from '../../test/faults/memory/cluster.ts';
 import { NAMESPACES } from '../../test/operator/campaign.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -71,6 +72,13 @@ export const PARTS: readonly Part[] = [
     script: ['test', 'test/operator'],
     env: { OPERATOR_LIVES: '60' },
     missing: NAMESPACES,
+  },
+  {
+    name: 'memory',
+    summary: '60 rounds of the memory campaign on a new seed',
+    script: ['test', 'test/faults/memory.long.test.ts'],
+    env: { MEMORY_ROUNDS: '60' },
+    missing: memoryLimitsUnavailable,
   },
   {
     name: 's3',

@@ -7,11 +7,13 @@ import { BackupFaults } from './crash/backup-round.ts';
 import { CrashFaults } from './crash/round.ts';
 import { SCENARIOS, type Scenario } from './damage/outcome.ts';
 import { DamageFaults } from './damage/round.ts';
+import { memoryLimitsUnavailable } from './memory/cluster.ts';
+import { MemoryFaults } from './memory/round.ts';
 import { namespacesMissing } from './network/namespaces.ts';
 import { OperatorFaults } from './operators/round.ts';
 import { ClusterFaults } from './round.ts';
 
-const TYPE_NAMES = ['cluster', 'operators', 'crash', 'backup', 'damage'] as const;
+const TYPE_NAMES = ['cluster', 'operators', 'crash', 'backup', 'damage', 'memory'] as const;
 
 const args = yargs(process.argv.slice(2))
   .scriptName('npm run faults --')
@@ -26,8 +28,8 @@ const args = yargs(process.argv.slice(2))
     'keep-going': { type: 'boolean', default: false, describe: 'continue after a failed round' },
     verbose: { type: 'boolean', default: false, describe: 'print each step, and keep all logs' },
     target: { alias: 'server', choices: ['quorate', 'etcd'] as const, default: 'quorate' as const },
-    members: { type: 'number', describe: 'cluster, damage: the size of each cluster' },
-    only: { type: 'string', describe: 'cluster, damage: faults or scenarios, separated by commas' },
+    members: { type: 'number', describe: 'cluster, damage, memory: the size of each cluster' },
+    only: { type: 'string', describe: 'cluster, damage, memory: faults, scenarios or loads, separated by commas' },
     network: { choices: ['proxy', 'namespaces'] as const, default: 'proxy' as const, describe: 'cluster: the links' },
     mixed: { type: 'string', describe: 'cluster: what the first members run, such as etcd,/path/to/an/older/quorate' },
     'peer-tls': { type: 'boolean', default: false, describe: 'cluster: TLS between the members' },
@@ -36,6 +38,8 @@ const args = yargs(process.argv.slice(2))
     'election-timeout': { type: 'number', default: 1000, describe: 'cluster: in ms' },
     megabytes: { type: 'number', default: 200, describe: 'operators: the size of the data' },
     steps: { type: 'number', default: 4, describe: 'operators: steps per round' },
+    'memory-mib': { type: 'number', describe: "memory: each member's limit" },
+    seconds: { type: 'number', default: 20, describe: 'memory: how long the loads run' },
     faults: { type: 'number', default: 500, describe: 'damage: end after this many faults' },
   })
   .check((given) => {
@@ -80,6 +84,12 @@ const TYPES: Readonly<Record<(typeof TYPE_NAMES)[number], TypeEntry>> = {
     defaultRounds: args.faults,
     unavailable: faultyDisksUnavailable,
     create: () => new DamageFaults({ kind, members, faults: args.faults, scenarios: only?.map(scenarioNamed) }),
+  },
+  memory: {
+    defaultRounds: 60,
+    isQuorateOnly: true,
+    unavailable: memoryLimitsUnavailable,
+    create: () => new MemoryFaults({ memoryMib: args.memoryMib, members, only, loadMs: args.seconds * 1000 }),
   },
 };
 

@@ -1,0 +1,35 @@
+import { randomInt } from 'node:crypto';
+import { beforeEach, expect, test } from 'vitest';
+import { lacks, optional } from '../support/needs.ts';
+import { runCampaign } from './campaign.ts';
+import { memoryLimitsUnavailable } from './memory/cluster.ts';
+import { MemoryFaults } from './memory/round.ts';
+
+/** Set by the release check. */
+const ROUNDS = Number(process.env['MEMORY_ROUNDS'] ?? 0);
+
+beforeEach(({ skip }) => {
+  skip(lacks(optional(memoryLimitsUnavailable)));
+});
+
+test.for(ROUNDS > 0 ? [] : ['large-writes,bulk-load', 'large-gets,gateway'])(
+  'a member with 256 MiB survives the loads %s',
+  { timeout: 300_000 },
+  async (loads) => {
+    const faults = new MemoryFaults({
+      memoryMib: 256,
+      members: 1,
+      only: loads.split(','),
+      loadMs: 6000,
+      isTimed: false,
+    });
+    expect(await runCampaign(faults, { seed: 1, rounds: 1, print: console.info })).toEqual([]);
+  },
+);
+
+if (ROUNDS > 0) {
+  test('members survive random loads, and disconnect no client', { timeout: ROUNDS * 300_000 }, async () => {
+    const options = { seed: randomInt(1e6), rounds: ROUNDS, keepGoing: true, print: console.info };
+    expect(await runCampaign(new MemoryFaults({ loadMs: 20_000 }), options)).toEqual([]);
+  });
+}
