@@ -81,6 +81,12 @@ export const PARTS: readonly Part[] = [
     missing: memoryLimitsUnavailable,
   },
   {
+    name: 'soak',
+    summary: 'A soak of one hour, and a short one with planted leaks',
+    script: ['test', 'test/soak'],
+    env: { SOAK_MINUTES: '60' },
+  },
+  {
     name: 's3',
     summary: 'Backups to an S3 server that verifies signatures',
     script: ['test', 'test/conformance/object-store/s3', 'test/integration/backup/s3.long.test.ts'],

@@ -51,7 +51,7 @@ export class ApiServer {
       if (ledger === undefined) throw new Error(`no ledger for ${type.name}`);
       return new ResourceClient(number, endpoint, type, ledger, context, random);
     });
-    this.#control = new RawClient(endpoint);
+    this.#control = new RawClient(endpoint, {}, context.credentials);
     this.#compactor = new Compactor(this.#control, context);
   }
 

@@ -1,3 +1,4 @@
+import type { ChannelCredentials } from '@grpc/grpc-js';
 import { ApiServer } from './api-server.ts';
 import { Errors } from './errors.ts';
 import { Figures } from './figures.ts';
@@ -9,6 +10,7 @@ import { RESOURCES } from './resources.ts';
 export interface ModelOptions {
   /** One per API server, in the gRPC client's format. */
   readonly endpoints: readonly string[];
+  readonly credentials?: ChannelCredentials;
   readonly workers: number;
   readonly compactEveryMs: number;
   readonly random: () => number;
@@ -23,8 +25,8 @@ export class Model {
   readonly #servers: readonly ApiServer[];
   #upkeep: NodeJS.Timeout | undefined;
 
-  constructor({ endpoints, workers, compactEveryMs, random }: ModelOptions) {
-    const context = { figures: this.figures, findings: this.findings, errors: this.errors };
+  constructor({ endpoints, credentials, workers, compactEveryMs, random }: ModelOptions) {
+    const context = { figures: this.figures, findings: this.findings, errors: this.errors, credentials };
     this.#servers = endpoints.map(
       (endpoint, i) =>
         new ApiServer({ number: i + 1, endpoint, ledgers: this.#ledgers, context, random, workers, compactEveryMs }),

@@ -1,3 +1,4 @@
+import type { ChannelCredentials } from '@grpc/grpc-js';
 import { RawClient } from '../../support/raw-client.ts';
 import { KubeStore } from '../../conformance/k8s/kube-store.ts';
 import { CacheState, type Stored } from './cache-state.ts';
@@ -17,6 +18,8 @@ export interface ModelContext {
   readonly figures: Figures;
   readonly findings: Findings;
   readonly errors: Errors;
+  /** Default: no TLS. */
+  readonly credentials?: ChannelCredentials | undefined;
 }
 
 /**
@@ -50,7 +53,11 @@ export class ResourceClient {
     this.#prefix = prefixOf(type);
     this.#random = random;
     // kube-apiserver's keepalive settings.
-    this.client = new RawClient(endpoint, { 'grpc.keepalive_time_ms': 30_000, 'grpc.keepalive_timeout_ms': 10_000 });
+    this.client = new RawClient(
+      endpoint,
+      { 'grpc.keepalive_time_ms': 30_000, 'grpc.keepalive_timeout_ms': 10_000 },
+      context.credentials,
+    );
     this.store = new KubeStore(this.client);
     const { figures, findings, errors } = context;
     if (type.ttlSeconds !== undefined) {

@@ -1,0 +1,41 @@
+/**
+ * Preloaded into each member of a soak. On SIGWINCH it collects garbage, and writes what remains to SOAK_PROBE_FILE.
+ * It also holds the planted leaks, each of which loses something per accepted connection.
+ *
+ * This is plain JavaScript, because every thread of the member loads it, and type stripping would add to their memory.
+ */
+const { subscribe } = require('node:diagnostics_channel');
+const { openSync, renameSync, writeFileSync } = require('node:fs');
+const { join } = require('node:path');
+const { getHeapSpaceStatistics, setFlagsFromString } = require('node:v8');
+const { runInNewContext } = require('node:vm');
+const { isMainThread } = require('node:worker_threads');
+
+const { SOAK_PROBE_FILE: file, SOAK_LEAK: leak } = process.env;
+const kept = [];
+const LEAKS = {
+  heap: () => kept.push(Array.from({ length: 20_000 }, Math.random)),
+  buffers: () => kept.push(Buffer.alloc(1_000_000, 1)),
+  descriptors: () => openSync(__filename, 'r'),
+  files: () => {
+    const dataDir = process.argv.find((word) => word.startsWith('--data-dir=')).slice('--data-dir='.length);
+    writeFileSync(join(dataDir, `leaked-${kept.push(0)}`), Buffer.alloc(400_000));
+  },
+};
+
+if (isMainThread) {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc');
+  process.on('SIGWINCH', () => {
+    // Another thread frees the buffers after a collection, and the next collection waits for it.
+    collect();
+    collect({ type: 'minor' });
+    // The compiler adds code for many minutes. The process's memory includes it.
+    const spaces = getHeapSpaceStatistics().filter(({ space_name: name }) => !/code|trusted/.test(name));
+    const heap = spaces.reduce((sum, space) => sum + space.space_used_size, 0);
+    const buffers = process.memoryUsage().arrayBuffers;
+    writeFileSync(`${file}.tmp`, JSON.stringify({ heap, buffers }));
+    renameSync(`${file}.tmp`, file);
+  });
+  for (const name of leak ? leak.split(',') : []) subscribe('net.server.socket', LEAKS[name]);
+}
