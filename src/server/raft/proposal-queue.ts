@@ -6,6 +6,7 @@
  *   later term is applied without it, the attempt is lost for good.
  * - No attempt begins once the member knows that the client has given up. It could overwrite that client's next write.
  */
+import { must } from '#core/base/assert.ts';
 import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import { MessageType, type ConfChange, type Message } from '#core/gen/raftpb.ts';
 import type { Clock } from '#core/ports/clock.ts';
@@ -29,6 +30,8 @@ const BATCH_BYTES = 256 * 1024;
 /** Limits on the forwarded messages that are held. */
 const HELD_MAX = 4096;
 const HELD_BYTES_MAX = 64 * 1024 ** 2;
+/** The share of the limit on pending proposals that the leader's own clients cannot take from its peers'. */
+const HELD_SHARE_MIN = 1 / 8;
 /** Transient outcomes: the proposal is retried until it times out. */
 const TRANSIENT: ReadonlySet<ProposalOutcome> = new Set([
   'no-leader',
@@ -58,9 +61,8 @@ export class ProposalQueue {
   /** Bounded by the limit on pending proposals. */
   #queued: Proposal[] = [];
   /** Forwarded proposals that arrived during a leadership transfer, which Raft would drop, or while the log was full. */
-  readonly #held: Message[] = [];
+  readonly #held: { readonly message: Message; readonly sinceMs: number }[] = [];
   #heldBytes = 0;
-  #heldSinceMs = 0;
   #appliedTerm = 0;
 
   constructor({ raft, clock, proposals, missedElections, isLogFull, pendingBytesMax }: ProposalQueueDeps) {
@@ -84,18 +86,18 @@ export class ProposalQueue {
   hold(message: Message): boolean {
     if (message.type !== MessageType.MsgProp) return false;
     if (!this.#raft.isTransferring && !this.#isLogFull()) return false;
-    const bytesMax = Math.min(HELD_BYTES_MAX, this.#pendingBytesMax - this.#proposals.bytes);
+    const freeBytes = Math.max(this.#pendingBytesMax - this.#proposals.bytes, this.#pendingBytesMax * HELD_SHARE_MIN);
+    const bytesMax = Math.min(HELD_BYTES_MAX, freeBytes);
     // The proposal is dropped, and times out at the peer.
     if (this.#held.length >= HELD_MAX || this.#heldBytes >= bytesMax) return true;
-    if (this.#held.length === 0) this.#heldSinceMs = this.#clock.monotonicMs();
-    this.#held.push(message);
+    this.#held.push({ message, sinceMs: this.#clock.monotonicMs() });
     this.#heldBytes += payloadBytes(message.entries);
     return true;
   }
 
   dropAbandoned(nowMs: number): void {
     this.#queued = this.#queued.filter(({ id }) => this.#proposals.checkAwaited(id, nowMs));
-    if (nowMs - this.#heldSinceMs >= this.#proposals.timeoutMs) this.#takeHeld();
+    while (nowMs - (this.#held[0]?.sinceMs ?? Infinity) >= this.#proposals.timeoutMs) this.#takeHeld();
   }
 
   /** Queues or fails the proposals that were lost with the terms before `appliedTerm`. Returns whether it queued any. */
@@ -115,11 +117,7 @@ export class ProposalQueue {
   submit(): void {
     const raft = this.#raft;
     if (raft.leader === NONE || raft.isTransferring) return;
-    while (this.#held.length > 0 && !this.#isLogFull()) {
-      const message = this.#held.shift() as Message;
-      this.#heldBytes -= payloadBytes(message.entries);
-      raft.step(message);
-    }
+    while (this.#held.length > 0 && !this.#isLogFull()) raft.step(this.#takeHeld());
     if (this.#queued.length === 0) return;
     const queued = this.#queued;
     this.#queued = [];
@@ -167,9 +165,11 @@ export class ProposalQueue {
     return route === 'accepted' || this.#missedElections.hasAnyAfter(sentTerm);
   }
 
-  #takeHeld(): Message[] {
-    this.#heldBytes = 0;
-    return this.#held.splice(0);
+  /** Takes the oldest. */
+  #takeHeld(): Message {
+    const { message } = must(this.#held.shift(), 'held proposal');
+    this.#heldBytes -= payloadBytes(message.entries);
+    return message;
   }
 
   #isOwnTerm(term: number | undefined): boolean {

@@ -2,6 +2,9 @@
 import { expect, test } from 'vitest';
 import { received } from '#core/apply/proposal.ts';
 import { encodePutRequest } from '#core/gen/rpc.ts';
+import { MessageType } from '#core/gen/raftpb.ts';
+import { newMessage } from '#core/raft/messages.ts';
+import { ProposalQueue, type ProposalQueueDeps } from '#server/raft/proposal-queue.ts';
 import { SELF } from '#server/callers/caller.ts';
 import { ClusterRig, type NodeRig } from '../support/node-rig.ts';
 
@@ -40,4 +43,20 @@ test.each([
   }
   await Promise.all(writes);
   expect(slow.kinds().filter((kind) => kind === 'put')).toHaveLength(WRITES);
+});
+
+test("a leader with a full log holds each forwarded write for its own timeout, also if its clients' writes fill the limit", () => {
+  let nowMs = 0;
+  const queue = new ProposalQueue({
+    raft: { isTransferring: false },
+    clock: { monotonicMs: () => nowMs },
+    proposals: { bytes: 1000, timeoutMs: 7000 },
+    isLogFull: () => true,
+    pendingBytesMax: 1000,
+  } as unknown as ProposalQueueDeps);
+  const entries = [{ type: 0, term: 0, index: 0, data: new Uint8Array(10) }];
+  for (nowMs of [0, 6000]) queue.hold({ ...newMessage(MessageType.MsgProp, 1n), entries });
+  expect(queue.heldBytes).toBe(20);
+  queue.dropAbandoned(7000);
+  expect(queue.heldBytes).toBe(10);
 });
