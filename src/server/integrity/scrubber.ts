@@ -25,7 +25,7 @@ const SPACE_POLL_MS = 100;
 /** Spare space that no pass takes. It covers the next WAL segment, and the writes until a cancelled pass has ended. */
 const MARGIN_BYTES = 128 * 1024 ** 2;
 /** Factors of the configured rate. The last attempt is never restarted, so that a pass completes under any load. */
-const SPEED_UPS: readonly number[] = [1, 4, Infinity];
+const SPEED_UPS: readonly number[] = [1, 4, 16];
 /** An attempt allows for the largest of: these bytes of writes, a share of the used pages, and a share of the free ones. */
 const ALLOWANCE_BYTES_MIN = 32 * 1024 ** 2;
 const ALLOWANCE_USED_SHARE = 1 / 8;
@@ -159,11 +159,11 @@ export class Scrubber {
   async #verify(bytesPerSecond: number | undefined): Promise<Finding | undefined | 'busy'> {
     const { logger, begin } = this.#deps;
     for (let attempt = 0; ; attempt++) {
-      const speedUp = SPEED_UPS[attempt] ?? Infinity;
+      const speedUp = SPEED_UPS[attempt] as number;
       const pace = bytesPerSecond === undefined ? undefined : { bytesPerSecond, speedUp };
       const pass = this.#isStopped ? undefined : begin(pace);
       if (pass === undefined) return 'busy';
-      const allowanceBytes = pace === undefined || speedUp === Infinity ? Infinity : this.#allowanceBytes();
+      const allowanceBytes = pace === undefined || speedUp === SPEED_UPS.at(-1) ? Infinity : this.#allowanceBytes();
       const result = await this.#resultOf(pass, allowanceBytes);
       if (result !== 'outpaced') return result;
       logger.info('restarting a scrub at a higher rate, because writes would grow the database file', {

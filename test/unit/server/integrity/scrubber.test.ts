@@ -121,5 +121,5 @@ test('a scrub completes under any load, counts only then, and the next one begin
   await settle();
   expect(scrubber.passes).toBe(1);
   await advance(3_600_000);
-  expect(speedUps).toEqual([1, 4, Infinity, 1]);
+  expect(speedUps).toEqual([1, 4, 16, 1]);
 });
