@@ -40,6 +40,8 @@ interface Pki {
 }
 
 const WINDOW_BYTES = 4 * 1024 ** 2;
+/** With the long election timeout, a start on a busy machine takes over a minute. */
+const READY_MS = 300_000;
 
 export class SoakCluster extends TestCluster {
   readonly pki: Pki;
@@ -58,7 +60,7 @@ export class SoakCluster extends TestCluster {
   }
 
   private constructor(options: SoakClusterOptions, pki: Pki) {
-    super([], { peerScheme: 'https', credentials: pki.credentials, logDir: options.logDir });
+    super([], { peerScheme: 'https', credentials: pki.credentials, logDir: options.logDir, readyTimeoutMs: READY_MS });
     this.#options = options;
     this.pki = pki;
     this.backupKeyFile = pki.folder.write('backup.key', randomBytes(32));
