@@ -2,7 +2,7 @@
 
 export const CONNECTING = `These options are \`etcdctl\`'s, and may stand before or after the command. Each overrides a variable, such as \`ETCDCTL_DIAL_TIMEOUT\` for \`--dial-timeout\`.
 
-Without endpoints, a command uses the cluster and the client certificate of the member in \`/etc/quorate\` or \`~/.quorate\`, if it can read them. It keeps to \`127.0.0.1:2379\` if another server listens there, or if you give a TLS option and that port is open. For \`etcdctl\`, or to choose the endpoints, run this as root:
+Without endpoints, a command uses the cluster and the client certificate of the member in \`/etc/quorate\`, in \`~/.quorate\` or in kubeadm's static pod, if it can read them. It keeps to \`127.0.0.1:2379\` if another server listens there, or if you give a TLS option and that port is open. For \`etcdctl\`, or to choose the endpoints, run this as root:
 
 <!-- needs: a machine that init or join set up -->
 

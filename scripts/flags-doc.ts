@@ -68,6 +68,7 @@ These have no flag, and also apply with a configuration file.
 | \`QUORATE_MAP_GIB\` | 64, or what fits | The address space reserved for the database, from 1 to 1024 GiB. It does not limit the database. Lower it in an emulator that cannot map the default. |
 | \`QUORATE_RUN_AS\` | the path that was run | The first word of the server's command line in \`ps\`, on Linux. Link the program as \`etcd\` for tools that look for that name, such as kube-bench. |
 | \`QUORATE_NOHUP\` | set under \`nohup\` | If not empty, SIGHUP is ignored; otherwise it stops the server. Set it yourself if you run \`quorate.mjs\` directly, because Node undoes \`nohup\`. |
+| \`QUORATE_KUBERNETES_DIR\` | \`/etc/kubernetes\` | Where the commands look for [kubeadm's files](kubernetes.md#kubeadm). They expect \`var\` beside its parent. |
 | \`UV_THREADPOOL_SIZE\` | 8 | Node's threads for file operations and DNS lookups ([ADR 1](internals/adr/0001-wal-sync.md#consequences)). |
 
 The backup reads [\`AWS_\` and proxy variables](object-stores.md#settings), and the commands read [\`ETCDCTL_\` variables](command-reference.md#connecting).

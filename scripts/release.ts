@@ -1,14 +1,18 @@
 /**
- * `npm run release [-- <processor> ...]`: an archive for each processor, x64 and arm64 if none is named, in dist/. It holds the program,
+ * `npm run release [-- [--kubeadm] <processor> ...]`: an archive for each processor, x64 and arm64 if none is named, in dist/. It holds the program,
  * Node and LMDB: unpacked anywhere, `./quorate` runs, with nothing else installed. dist/SHA256SUMS lists the archives of this run.
+ *
+ * With --kubeadm, a second archive for each processor also holds the Dockerfile's kubeadm image. That needs Docker and the base
+ * images' registries, and an emulator for the other processor.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { launcherScript } from './build/launcher.ts';
-import { addNode, ARCHIVE_DOCUMENTS, copyProgram, REPO } from './release/program-files.ts';
+import { RELEASE_IMAGE } from '#tools/cluster/kubeadm/images.ts';
+import { imageFileIn, writeArchiveFolder } from './release/archive-folder.ts';
+import { REPO } from './release/program-files.ts';
 
 const PROCESSORS = ['x64', 'arm64'];
 const CHECKSUMS = join(REPO, 'dist/SHA256SUMS');
@@ -21,7 +25,8 @@ const { version, optionalDependencies } = JSON.parse(readFileSync(join(REPO, 'pa
   version: string;
   optionalDependencies: object;
 };
-const wanted = process.argv.slice(2);
+const hasKubeadm = process.argv.includes('--kubeadm');
+const wanted = process.argv.slice(2).filter((word) => word !== '--kubeadm');
 const unknown = wanted.find((arch) => !PROCESSORS.includes(arch));
 if (unknown !== undefined) throw new Error(`${unknown}: there are ${PROCESSORS.join(' and ')}`);
 
@@ -31,23 +36,28 @@ run(process.execPath, [join(REPO, 'scripts/build.ts'), '--reproducible'], REPO);
 rmSync(CHECKSUMS, { force: true });
 const work = mkdtempSync(join(tmpdir(), 'quorate-release-'));
 try {
-  const archives = (wanted.length > 0 ? wanted : PROCESSORS).map(makeArchive);
+  const archives = (wanted.length > 0 ? wanted : PROCESSORS).flatMap(makeArchives);
   writeFileSync(CHECKSUMS, archives.map(checksumLine).join(''));
 } finally {
   rmSync(work, { recursive: true, force: true });
 }
 
-/** Returns the archive's path. */
-function makeArchive(arch: string): string {
+/** Returns their paths. */
+function makeArchives(arch: string): string[] {
   const name = `quorate-${version}-linux-${arch}`;
-  const dir = join(work, name);
-  const lib = join(dir, 'lib');
-  const packages = installFor(arch);
-  copyProgram(lib, packages, arch);
-  addNode(lib, join(lib, 'node'), { packages, arch });
-  for (const path of ARCHIVE_DOCUMENTS) cpSync(join(REPO, path), join(dir, path), { recursive: true });
-  writeFileSync(join(dir, 'quorate'), launcherScript('"$dir/lib/node"', '$dir/lib/quorate.mjs'), { mode: 0o755 });
-  const archive = join(REPO, 'dist', `${name}.tar.gz`);
+  writeArchiveFolder(join(work, name), installFor(arch), arch);
+  const plain = pack(name, name);
+  if (!hasKubeadm) return [plain];
+  // --pull keeps out the substitutes that the tests store under the base images' names.
+  const options = ['--pull', '--target=kubeadm', `--platform=linux/${arch === 'x64' ? 'amd64' : arch}`];
+  run('bash', ['scripts/docker/build-image.sh', RELEASE_IMAGE, ...options], REPO);
+  run('docker', ['save', '--output', imageFileIn(join(work, name)), RELEASE_IMAGE], REPO);
+  return [plain, pack(name, `${name}-kubeadm`)];
+}
+
+/** Archives the folder `name`, and returns the archive's path. */
+function pack(name: string, archiveName: string): string {
+  const archive = join(REPO, 'dist', `${archiveName}.tar.gz`);
   // Nothing of the builder's user, umask or clock enters the archive.
   const neutral = ['--owner=0', '--group=0', '--numeric-owner', '--mode=a=rX,u+w,a-s', `--mtime=@${sourceDate()}`];
   run('tar', [...neutral, '--format=gnu', '--sort=name', '-czf', archive, name], work);

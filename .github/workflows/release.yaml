@@ -14,7 +14,7 @@ jobs:
   draft:
     needs: ci
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 60
     permissions:
       contents: write
     steps:
@@ -28,7 +28,9 @@ jobs:
       - name: Check that the tag names the package's version
         run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json)"
       - run: npm ci --ignore-scripts
-      - run: npm run release
+      - name: Install the emulator that builds the arm64 image
+        run: sudo apt-get update && sudo apt-get install -y qemu-user-static
+      - run: npm run release -- --kubeadm
       # A maintainer publishes the draft once `npm run release:check` has passed.
       - name: Create a draft release
         run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes 'See CHANGELOG.md.' dist/*.tar.gz dist/SHA256SUMS

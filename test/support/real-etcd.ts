@@ -36,6 +36,12 @@ export function etcdSeries(): string {
   return series;
 }
 
+/** The installed etcd's version, e.g. `3.5.30`; empty without one. */
+export function etcdVersion(): string {
+  if (etcdBinDir() === undefined) return '';
+  return /Version: (\S+)/.exec(execFileSync(etcdToolPath('etcd'), ['--version'], { encoding: 'utf8' }))?.[1] ?? '';
+}
+
 /** Whether the real etcd is of this series (`3.6`) or a later one. */
 export function etcdIsAtLeast(series: string): boolean {
   const [major, minor] = etcdSeries().split('.').map(Number) as [number, number];

@@ -25,6 +25,8 @@ export const COMMANDS = {
     usage: '[<data-dir>...] [--apply]',
     description: 'start a cluster from the newest surviving state, after a loss of quorum',
   },
+  adopt: { usage: '[--apply]', description: "replace etcd with quorate on a kubeadm node, or update the node's image" },
+  revert: { usage: '[--apply]', description: 'return a kubeadm node to etcd, with all its data' },
   health: { usage: '[--url <url>]', description: 'check whether a server is ready; exit code 0 if it is' },
   doctor: { usage: '[--deep]', description: 'examine a running quorate or etcd cluster, and say what to fix' },
   usage: { usage: '[--watch] [<file> | <data-dir>]', description: 'show which prefixes and keys fill the store' },

@@ -200,7 +200,7 @@ function copyWritable(source: string, target: string): void {
   chmodSync(target, FILE_MODE);
 }
 
-function memberDeps(dataDir: string): MemberDeps {
+export function memberDeps(dataDir: string): MemberDeps {
   const files = new NodeFileSystem();
   return {
     config: configFor(dataDir),
@@ -242,7 +242,7 @@ async function settleLog(deps: MemberDeps, committedOnly: boolean): Promise<LogE
   }
 }
 
-function isOnlyVoter({ applied, entries, memberId }: MemberState): boolean {
+export function isOnlyVoter({ applied, entries, memberId }: MemberState): boolean {
   const { voters } = membersAfter(
     applied.confState,
     entries.filter(({ index }) => index > applied.index),

@@ -94,6 +94,8 @@ export const CLUSTER_COMMANDS: readonly string[] = [
   'configure',
   'certs',
   'recover',
+  'adopt',
+  'revert',
 ];
 
 /** The commands whose modules are loaded only when one of them runs. */

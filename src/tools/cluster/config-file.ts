@@ -3,18 +3,16 @@ import { isDeepStrictEqual } from 'node:util';
 import { stringify } from 'yaml';
 import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
-import { parseCommandLine, type CommandLine } from '#adapters/config/command-line.ts';
+import { parseCommandLine } from '#adapters/config/command-line.ts';
 import { parseConfigFile, parseYaml } from '#adapters/config/config-file.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { readText } from './files.ts';
 import { pairOf, type Host, type Layout, type Role } from './host.ts';
 import { clientUrlOf, hostAndPort, listenHostOf, peerUrlOf, urlOf, type Machine } from './machine.ts';
+import type { CheckedConfig, Options } from './pod-settings.ts';
 import type { ListedMember } from './view.ts';
 
-/** Keys of a configuration file, with their values. */
-export type Options = Readonly<Record<string, unknown>>;
-
-export type CheckedConfig = Extract<CommandLine, { kind: 'run' }>;
+export type { CheckedConfig, Options };
 
 /** As in deploy/systemd/quorate.yaml. */
 export const DEFAULT_OPTIONS: Options = {
@@ -39,14 +37,14 @@ export interface Installed {
   readonly options: Options;
 }
 
-export function readInstalled({ configFile }: Layout): Installed | undefined {
+export function readInstalled({ configFile, pod }: Layout): Installed | undefined {
   const text = readText(configFile);
   if (text === undefined) return undefined;
-  const { config } = checkConfig(configFile, text);
+  const { config } = pod?.check(text) ?? checkConfig(configFile, text);
   const clientUrl = config.advertiseClientUrls[0]?.text ?? '';
   const peerUrl = config.initialAdvertisePeerUrls[0]?.text ?? '';
   const machine = { name: config.name, address: hostAndPort(peerUrl).host, port: hostAndPort(clientUrl).port };
-  return { machine, clientUrl, peerUrl, config, options: parseOptions(configFile, text) };
+  return { machine, clientUrl, peerUrl, config, options: pod?.flags(text) ?? parseOptions(configFile, text) };
 }
 
 export function requireInstalled(layout: Layout): Installed {
@@ -135,6 +133,8 @@ export interface MemberConfig {
 /** Throws unless the server accepts the result. */
 export function configText({ layout, isManaged }: Host, member: MemberConfig): string {
   const { machine, installed, others } = member;
+  if (layout.pod !== undefined)
+    return layout.pod.render({ ...installed?.options, ...clusterOptions(machine, others) }).config;
   const options = sharedOptions(member.options);
   const peerUrl = peerUrlOf(machine);
   const keepsAddresses = installed?.peerUrl === peerUrl && installed.clientUrl === clientUrlOf(machine);
@@ -147,17 +147,12 @@ export function configText({ layout, isManaged }: Host, member: MemberConfig): s
       'trusted-ca-file': layout.caCertificates,
     },
   });
-  const peers = others.flatMap(({ id, name, peerUrls }) =>
-    peerUrls.map((url) => `${/^[\w.-]+$/.test(name) ? name : id}=${url}`),
-  );
   const all = {
     name: machine.name,
     'data-dir': member.dataDir,
     ...(member.walDir ? { 'wal-dir': member.walDir } : {}),
     ...(keepsAddresses ? only(installed.options, (key) => ADDRESS_KEY.test(key)) : addresses(machine, isManaged)),
-    'initial-cluster': [...peers, `${machine.name}=${peerUrl}`].join(','),
-    // From the first start on, so that a member that loses its disk never bootstraps an empty cluster.
-    'initial-cluster-state': 'existing',
+    ...clusterOptions(machine, others),
     ...options,
     ...(member.hasBackupKey && { 'backup-key-file': layout.backupKey }),
     ...tls('client-transport-security', 'server'),
@@ -166,6 +161,17 @@ export function configText({ layout, isManaged }: Host, member: MemberConfig): s
   const text = optionsText(all);
   checkConfig(layout.configFile, text);
   return text;
+}
+
+function clusterOptions(machine: Machine, others: readonly ListedMember[]): Options {
+  const peers = others.flatMap(({ id, name, peerUrls }) =>
+    peerUrls.map((url) => `${/^[\w.-]+$/.test(name) ? name : id}=${url}`),
+  );
+  return {
+    'initial-cluster': [...peers, `${machine.name}=${peerUrlOf(machine)}`].join(','),
+    // From the first start on, so that a member that loses its disk never bootstraps an empty cluster.
+    'initial-cluster-state': 'existing',
+  };
 }
 
 function addresses(machine: Machine, withLoopback: boolean): Options {

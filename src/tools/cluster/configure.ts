@@ -22,9 +22,10 @@ import { locateCluster, requireOriginal, type ClusterAddress } from './identity.
 import { chooseSettings, type Given } from './inputs.ts';
 import type { Invitation } from './invitation.ts';
 import { findMember } from './leave.ts';
+import type { ConfigFiles } from './pod-settings.ts';
 import { acceptsConnections } from './preflight.ts';
 import { quorumOf, whyNotStop } from './quorum.ts';
-import { readRecord, writeRecord, type ConfigFiles, type OperationRecord } from './record.ts';
+import { readRecord, writeRecord, type OperationRecord } from './record.ts';
 import { backupKeyIdOf, backupUrlOf, environmentText, installedSettings, newBackupKey } from './settings.ts';
 import type { SettingsChoice } from './settings.ts';
 import { briefly, observeQuorum, Refusal, retry, runSteps, type Context } from './steps.ts';
@@ -115,10 +116,17 @@ class Configure {
       throw new Refusal(
         `this command does not change a member's identity, addresses or directories: omit ${ownKeys.join(', ')}`,
       );
+    const { pod } = host.layout;
     const old = this.#files();
     const lines = changeLines(before, options);
-    const text = lines.length === 0 ? old.config : configFile.optionsText(options);
-    const checked = configFile.checkConfig(host.layout.configFile, text);
+    const { environment = {} } = settings;
+    const variables = configFile.unmetKeys(environment, current.environment ?? {});
+    const files = pod?.render(options, variables.length > 0 ? environment : undefined) ?? {
+      config: lines.length === 0 ? old.config : configFile.optionsText(options),
+      environment: variables.length > 0 ? environmentText(environment) : old.environment,
+    };
+    if (lines.length + variables.length === 0 && files.config !== old.config) lines.push("the backup's mount: changed");
+    const checked = pod?.check(files.config) ?? configFile.checkConfig(host.layout.configFile, files.config);
     const ignored = checked.warnings
       .map(({ fields }) => String(fields['key']).replaceAll('/', '.'))
       .filter((key) => configFile.flatOptions(given).has(key));
@@ -126,9 +134,6 @@ class Configure {
     for (const line of configFile.warningLines(checked)) report.warn(line);
     const shown = settingsToShow(checked.config, backupKeyIdOf(settings));
     checkChange(settingsToShow(config, backupKeyIdOf(current)), shown, this.#view?.members ?? []);
-    const { environment = {} } = settings;
-    const variables = configFile.unmetKeys(environment, current.environment ?? {});
-    const files = { config: text, environment: variables.length > 0 ? environmentText(environment) : old.environment };
     const url = backupUrlOf(settings);
     const affectsBackup = url !== undefined && (url !== backupUrlOf(current) || addsKey || variables.length > 0);
     return { settings, files, shown, affectsBackup, lines: [...lines, ...variables.map((name) => `${name}: changed`)] };
@@ -254,13 +259,15 @@ class Configure {
   }
 
   async #restart(): Promise<void> {
-    await this.#context.host.pause(this.#installed.config.dataDir);
-    this.#context.host.resume();
+    const { host } = this.#context;
+    if (host.isCurrent === undefined) await host.pause(this.#installed.config.dataDir);
+    host.resume();
   }
 
   #awaitStart(): Promise<'serving' | 'waiting'> {
     return retry(this.#context, async () => {
       if (this.#context.host.isFailing()) throw new Refusal('the member exits at each start');
+      if (this.#context.host.isCurrent?.() === false) throw new Error('the member has not been restarted');
       const view = await this.#observe().catch(() => undefined);
       const self = view && findMember(view, this.#installed);
       if (self?.state !== undefined && (self.state.isServing || self.isLearner)) return 'serving';
@@ -290,12 +297,14 @@ class Configure {
     const { host, report } = this.#context;
     if (backupKey === undefined || this.#installed.options['backup-key-file']) return;
     ensureKey(host.layout.backupKey, () => Buffer.from(backupKey, 'base64'), host.serviceUser());
-    report.note(`The backup cannot be read without ${host.layout.backupKey}. A new invitation holds that key.`);
+    const copy = host.layout.pod === undefined ? 'A new invitation holds that key.' : 'Keep a copy off the cluster.';
+    report.note(`The backup cannot be read without ${host.layout.backupKey}. ${copy}`);
   }
 
   #write({ config, environment }: ConfigFiles): void {
     const { host } = this.#context;
     const { layout } = host;
+    if (layout.pod !== undefined) return layout.pod.write({ config, environment });
     const old = this.#files();
     const options = configFile.parseOptions(layout.configFile, config);
     host.allowWrites(writtenDirs({ ...this.#installed, options }));

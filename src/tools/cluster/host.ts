@@ -1,5 +1,6 @@
 /** The machine that a command sets up: where its files are, who runs the member, and what starts it. */
 import { join } from 'node:path';
+import type { PodSettings } from './pod-settings.ts';
 
 export interface Owner {
   readonly uid: number;
@@ -23,6 +24,8 @@ export interface Layout {
   readonly recordFile: string;
   /** Unless the configuration file names another. */
   readonly dataDir: string;
+  /** Set on a kubeadm node, where `configFile` is a manifest, and kubeadm manages the certificates. */
+  readonly pod?: PodSettings;
 }
 
 /** Every method is idempotent. */
@@ -57,6 +60,8 @@ export interface Host {
   isRunning(dataDir: string): boolean;
   /** Whether the member has exited repeatedly since `start` or `resume`. */
   isFailing(): boolean;
+  /** Only on a host that restarts the member by itself when its configuration changes: whether it has done so. */
+  isCurrent?(): boolean;
   /** undefined if that is unknown. */
   isClockSynchronized(): boolean | undefined;
 }
@@ -79,11 +84,17 @@ export function layoutOf(configDir: string, dataDir: string): Layout {
 
 export const SYSTEM_LAYOUT: Layout = layoutOf('/etc/quorate', '/var/lib/quorate/data');
 
+/** kubeadm's folder. */
+export function kubernetesDir(): string {
+  return process.env['QUORATE_KUBERNETES_DIR'] || '/etc/kubernetes';
+}
+
 export const ROLES = ['server', 'peer', 'client'] as const;
 export type Role = (typeof ROLES)[number];
 
-export function pairOf({ pkiDir }: Layout, role: Role): { readonly cert: string; readonly key: string } {
-  return { cert: join(pkiDir, `${role}.crt`), key: join(pkiDir, `${role}.key`) };
+export function pairOf({ pkiDir, pod }: Layout, role: Role): { readonly cert: string; readonly key: string } {
+  const name = pod !== undefined && role === 'client' ? 'healthcheck-client' : role;
+  return { cert: join(pkiDir, `${name}.crt`), key: join(pkiDir, `${name}.key`) };
 }
 
 /** A word as a POSIX shell reads it. */

@@ -36,9 +36,9 @@ export async function locateCluster(context: Context, given: readonly string[] =
 
 /** The member's client URL, and those of its cluster's voters. Its files hold only peer URLs, so a peer is asked. */
 export async function memberEndpoints(api: ClusterApi, installed: Installed): Promise<string[]> {
-  const { clientUrl, peerUrl, config } = installed;
+  const { clientUrl, peerUrl } = installed;
   const known = knownCluster(installed)?.members;
-  const peerUrls = (known ?? config.initialCluster).flatMap(({ peerURLs }) => peerURLs);
+  const peerUrls = knownPeerUrls(installed);
   if (peerUrls.every((url) => url === peerUrl)) return [clientUrl];
   const isKnown = (member: ListedMember): boolean =>
     known?.some(({ id }) => id.toString(16) === member.id) ?? member.peerUrls.includes(peerUrl);
@@ -51,6 +51,11 @@ export async function memberEndpoints(api: ClusterApi, installed: Installed): Pr
     .catch(() => Promise.any(peerUrls.filter((url) => url !== peerUrl).map(ask)))
     .catch(() => []);
   return [...new Set([clientUrl, ...endpointsOf(members)])];
+}
+
+/** Including the member's own. */
+export function knownPeerUrls(installed: Installed): string[] {
+  return (knownCluster(installed)?.members ?? installed.config.initialCluster).flatMap(({ peerURLs }) => peerURLs);
 }
 
 /** undefined if `member` is the one that this machine has. */

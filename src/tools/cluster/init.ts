@@ -42,12 +42,12 @@ export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
   }
   await checkPorts(context, machine);
   checkDiskSpace(dataDir, 0);
-  checkStaging(dataDir);
+  checkStaging(setup);
   await checkNotDialed(machine);
   return runSteps(context, `Creating a cluster with the member ${machine.name} at ${clientUrlOf(machine)}.`, [
     ...setup.backupSteps(() => checkNewBackup(setup)),
     ...setup.walSteps(),
-    setup.certificatesStep(),
+    ...setup.certificateSteps(),
     {
       name: 'Write the configuration',
       run: () => {

@@ -44,7 +44,8 @@ export function chooseSettings(context: Context, given: Given, ...stored: readon
   const [taken, unused] = [unmetNames(choice.environment, known.environment), unmetNames(shell, choice.environment)];
   if (taken !== '')
     report.warn(
-      `using this shell's ${taken}, to be stored in ${context.host.layout.environmentFile} and in invitations`,
+      `using this shell's ${taken}, to be stored in ${context.host.layout.environmentFile} and in ` +
+        (context.host.layout.pod === undefined ? 'invitations' : 'the manifest'),
     );
   if (unused !== '')
     report.warn(`the backup keeps its stored variables; to use this shell's ${unused}, add --store-credentials`);

@@ -119,7 +119,7 @@ class Join {
       ...setup.backupSteps(() => this.#checkBackup()),
       ...setup.walSteps(),
       ...(clears ? [{ name: 'Set the old data aside', run: () => this.#clear() }] : []),
-      setup.certificatesStep(),
+      ...setup.certificateSteps(),
       ...(lost === undefined ? [] : [{ name: `Remove ${labelOf(lost)}`, run: () => this.#removeLost() }]),
       { name: 'Add a learner', run: () => this.#add() },
       { name: 'Check that the voters reach this machine', run: () => this.#checkInbound() },

@@ -1,6 +1,7 @@
 /** The facts of this machine's last operation that a second run could not observe. Each is written before its action. */
 import { readText, SECRET, writeFile } from './files.ts';
 import type { Layout } from './host.ts';
+import type { ConfigFiles } from './pod-settings.ts';
 import type { ListedMember } from './view.ts';
 
 export interface InitRecord {
@@ -47,12 +48,6 @@ export interface RecoverRecord {
 /** Of a member that was set up by hand. */
 export interface BlankRecord {
   readonly operation?: undefined;
-}
-
-/** The texts of the configuration file and of the environment file. */
-export interface ConfigFiles {
-  readonly config: string;
-  readonly environment: string;
 }
 
 export type OperationRecord = (InitRecord | JoinRecord | LeaveRecord | RecoverRecord | BlankRecord) & {

@@ -5,13 +5,12 @@
  * because the old cluster may have served in between.
  */
 import { randomUUID } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { Growth } from '#adapters/backup/branches.ts';
 import { REVISIONS_AHEAD } from '#member/restore/restore-backup.ts';
-import { asidePath, hasData, treeBytes } from './files.ts';
+import { hasData, treeBytes } from './files.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { requireNoQuorum } from './own-member.ts';
 import { acceptsConnections, checkDiskSpace, checkPorts } from './preflight.ts';
@@ -30,6 +29,7 @@ import type { Setup } from './setup.ts';
 import { checkStaging, type Staging } from './staging.ts';
 import { Refusal, retry, runSteps, type Step } from './steps.ts';
 import { endpointsOf, labelOf, votersOf, type ClusterView, type ListedMember } from './view.ts';
+import { asidePathOf } from './wal-directory.ts';
 
 export interface NewIdentity {
   readonly dataDir: string;
@@ -91,7 +91,7 @@ const WATCH_MS_MAX = 30_000;
 
 /** Changes nothing, but stops this machine's member while it reads the directory. */
 export function planRecovery(setup: Setup, request: RecoveryRequest): Promise<RecoveryPlan> {
-  checkStaging(setup.dataDir);
+  checkStaging(setup);
   return whileStopped(setup, request, async (listed) => {
     const { chosen, laterVoters } = await choose(setup, request);
     if (chosen === undefined) return { chosen, obstacles: [CHOOSE] };
@@ -150,7 +150,7 @@ function unfinishedRecovery({ context }: Setup): RecoverRecord | undefined {
 /** The record of a recovery that was interrupted with its new data in place. */
 function installedRecovery(setup: Setup): RecoverRecord | undefined {
   const record = unfinishedRecovery(setup);
-  const isSetAside = record?.asideDir === undefined || existsSync(record.asideDir);
+  const isSetAside = record?.asideDir === undefined || hasData(record.asideDir);
   return isSetAside && hasData(setup.dataDir) ? record : undefined;
 }
 
@@ -215,7 +215,7 @@ async function recoverAnew(
   const replaceData = async (): Promise<void> => {
     if (source !== resolve(dataDir)) await supersedeInstalled(setup);
     setup.writeConfiguration([]);
-    const asideDir = hasData(dataDir) ? asidePath(dataDir) : ownDirectories(setup)[0];
+    const asideDir = hasData(dataDir) ? asidePathOf(setup) : ownDirectories(setup)[0];
     record = { ...record, asideDir, supersededDirs: unfinishedRecovery(setup)?.supersededDirs };
     writeRecord(layout, { ...record, endpoints: request.endpoints });
     await setup.setDataAside(record.asideDir);
@@ -233,7 +233,7 @@ async function recoverAnew(
     ...setup.backupSteps(undefined, BACKUP_IDLE_MS).map(warnOnly),
     ...setup.walSteps(),
     { name: 'Restore into a new directory', run: restore },
-    setup.certificatesStep(),
+    ...setup.certificateSteps(),
     { name: 'Write the configuration, and set the old data aside', run: replaceData },
     { name: START, run: () => startRecovered(setup, record) },
   ]);
@@ -244,7 +244,7 @@ async function recoverAnew(
 async function supersedeInstalled(setup: Setup): Promise<void> {
   const record = installedRecovery(setup);
   if (record === undefined) return;
-  const path = asidePath(setup.dataDir);
+  const path = asidePathOf(setup);
   writeRecord(setup.context.host.layout, { ...record, supersededDirs: [...(record.supersededDirs ?? []), path] });
   await setup.setDataAside(path);
 }

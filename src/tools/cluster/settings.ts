@@ -5,12 +5,13 @@ import { Authority, newKey, onlyCertificates } from './authority.ts';
 import { mergeOptions, sharedOptions, type Installed, type Options } from './config-file.ts';
 import { readBytes, readText } from './files.ts';
 import type { Layout } from './host.ts';
+import type { Environment } from './pod-settings.ts';
 
 /** What the S3 store reads. A profile or a credentials file is left out, because the service's user has no home. */
 const BACKUP_VARIABLE =
   /^(?:AWS_(?:ACCESS_KEY_ID|SECRET_ACCESS_KEY|SESSION_TOKEN|(?:DEFAULT_)?REGION|ENDPOINT_URL(?:_S3)?|CA_BUNDLE|EC2_METADATA_DISABLED)|(?:HTTPS?|NO)_PROXY|(?:https?|no)_proxy)$/;
 
-export type Environment = Readonly<Record<string, string>>;
+export type { Environment };
 
 export interface ClusterSettings {
   /** In PEM. There are two certificates during a rotation. */
@@ -75,10 +76,11 @@ export function installedSettings(layout: Layout, installed: Installed | undefin
     throw new Error(`the backup-key-file of ${layout.configFile} is missing: put it back`);
   return {
     caCertificates: readText(layout.caCertificates),
-    caKey: readText(layout.caKey),
+    // No command signs on a kubeadm node, whose CA may be external.
+    caKey: layout.pod === undefined ? readText(layout.caKey) : '',
     options: installed?.options,
     backupKey: backupKey?.toString('base64'),
-    environment: parseEnvironment(readText(layout.environmentFile) ?? ''),
+    environment: layout.pod?.environment() ?? parseEnvironment(readText(layout.environmentFile) ?? ''),
   };
 }
 

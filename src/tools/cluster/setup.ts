@@ -1,4 +1,5 @@
 /** Sets up a member's files and service. `init`, `join` and `recover` share these steps. */
+import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DAY_MS } from '#core/base/human-duration.ts';
 import { Authority, hostsOf, isSameKey, newKey } from './authority.ts';
@@ -12,7 +13,7 @@ import { backupKeyIdOf, backupUrlOf, environmentText, type ClusterSettings } fro
 import { withStaging, type Staging } from './staging.ts';
 import { observeQuorum, Refusal, retry, type Context, type Step } from './steps.ts';
 import type { ClusterView, Credentials, ListedMember } from './view.ts';
-import { chooseWalDir, isWalOutside, prepareWalDir, setAside } from './wal-directory.ts';
+import { asidePathOf, chooseWalDir, isWalOutside, prepareWalDir, setAside } from './wal-directory.ts';
 
 export class Setup {
   readonly context: Context;
@@ -25,7 +26,10 @@ export class Setup {
   readonly dataDir: string;
   /** Empty: at its default place. */
   readonly walDir: string;
-  readonly #authority: Authority;
+  /** See DataPlace. */
+  readonly isFixed: boolean;
+  /** undefined on a kubeadm node. */
+  readonly #authority: Authority | undefined;
 
   /** Changes nothing. Throws if the settings are invalid, or would replace a key. */
   constructor(context: Context, machine: Machine, settings: ClusterSettings, walDir?: string) {
@@ -34,16 +38,20 @@ export class Setup {
     this.settings = settings;
     this.installed = readInstalled(context.host.layout);
     this.dataDir = this.installed?.config.dataDir ?? context.host.layout.dataDir;
-    this.#authority = new Authority(settings.caCertificates, settings.caKey);
+    const { pod } = context.host.layout;
+    this.isFixed = pod !== undefined;
+    this.#authority = pod === undefined ? new Authority(settings.caCertificates, settings.caKey) : undefined;
     this.walDir = chooseWalDir(this.dataDir, this.installed, walDir);
     const walDirs = this.walDir === '' ? [] : [this.walDir, realPathOf(this.walDir)];
     context.host.checkPaths(backupDirOf(settings), ...walDirs);
     context.host.checkRights(walDirs.map(dirname));
-    this.#checkKeys();
-    this.#checkClock();
+    if (this.#authority !== undefined) {
+      this.#checkKeys();
+      this.#checkClock(this.#authority);
+    }
     const [path, text] = [context.host.layout.configFile, this.#configText([])];
-    const built = checkConfig(path, text);
-    this.planned = { config: built.config, options: parseOptions(path, text) };
+    const built = pod?.check(text) ?? checkConfig(path, text);
+    this.planned = { config: built.config, options: pod?.flags(text) ?? parseOptions(path, text) };
     for (const line of warningLines(built)) context.report.warn(line);
     if (backupUrlOf(settings) !== undefined && settings.backupKey === undefined)
       context.report.warn('this member has no backup key, so its backup is not encrypted: see --backup-key-file');
@@ -51,6 +59,10 @@ export class Setup {
 
   /** For requests before this machine has certificates. Both client and peer ports accept them. */
   async temporaryCredentials(): Promise<Credentials> {
+    if (this.#authority === undefined) {
+      const { cert, key } = pairOf(this.context.host.layout, 'client');
+      return { ca: this.settings.caCertificates, cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
+    }
     const key = newKey();
     const subject = { ...subjectOf(this.machine, 'peer'), commonName: 'root' };
     return { ca: this.settings.caCertificates, cert: await this.#authority.issue(subject, key, DAY_MS), key };
@@ -71,14 +83,21 @@ export class Setup {
     return isWalOutside(this) ? [{ name: 'Prepare the WAL directory', run }] : [];
   }
 
-  certificatesStep(): Step {
-    return { name: 'Write the keys and certificates', run: () => this.#writeCertificates() };
+  /** No step on a kubeadm node. */
+  certificateSteps(): Step[] {
+    const authority = this.#authority;
+    return authority
+      ? [{ name: 'Write the keys and certificates', run: () => this.#writeCertificates(authority) }]
+      : [];
   }
 
   /** `others`: the cluster's other members. */
   writeConfiguration(others: readonly ListedMember[]): void {
     const { host } = this.context;
     const { environment } = this.settings;
+    const { pod, environmentFile } = host.layout;
+    if (pod !== undefined)
+      return pod.write({ config: this.#configText(others), environment: files.readText(environmentFile) ?? '' });
     host.installService();
     host.allowWrites(writtenDirs(this.planned));
     host.installRenewalTimer();
@@ -88,7 +107,7 @@ export class Setup {
   }
 
   /** Stops the member, and moves its data directory and its WAL to new names. */
-  async setDataAside(path: string = files.asidePath(this.dataDir)): Promise<void> {
+  async setDataAside(path: string = asidePathOf(this)): Promise<void> {
     const { host, report } = this.context;
     await host.stop(this.dataDir);
     const kept = setAside(this, path, host.serviceUser());
@@ -127,8 +146,8 @@ export class Setup {
     if (backupKeyIdOf({ backupKey: stored }) !== backupKeyIdOf({ backupKey })) refuse(layout.backupKey);
   }
 
-  #checkClock(): void {
-    const { validFromDate: from, validToDate: to } = this.#authority.certificate;
+  #checkClock({ certificate }: Authority): void {
+    const { validFromDate: from, validToDate: to } = certificate;
     const now = new Date();
     if (now < from || now > to) {
       const validity = `from ${from.toISOString()} to ${to.toISOString()}`;
@@ -145,7 +164,7 @@ export class Setup {
     return configText(this.context.host, { machine, dataDir, walDir, installed, others, options, hasBackupKey });
   }
 
-  async #writeCertificates(): Promise<void> {
+  async #writeCertificates(authority: Authority): Promise<void> {
     const { host } = this.context;
     const { layout } = host;
     const { caKey, caCertificates, backupKey } = this.settings;
@@ -158,7 +177,7 @@ export class Setup {
       const subject = subjectOf(this.machine, role);
       // A second run may lack the first one's --san.
       const hosts = [...subject.hosts, ...hostsOf(files.readText(cert) ?? '')];
-      const issued = await this.#authority.issue({ ...subject, hosts }, files.ensureKey(key, newKey, user));
+      const issued = await authority.issue({ ...subject, hosts }, files.ensureKey(key, newKey, user));
       files.replaceFile(cert, issued, files.PUBLIC, user);
     }
   }

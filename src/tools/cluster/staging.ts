@@ -7,10 +7,9 @@
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { messageOf } from '#core/base/thrown.ts';
-import type { DirectoryPaths } from '#core/ports/directory-access.ts';
-import { handOver, hasData, makeDirectory, rename } from './files.ts';
+import { handOver, hasData, makeDirectory } from './files.ts';
 import type { Owner } from './host.ts';
-import { installWal } from './wal-directory.ts';
+import { installWal, moveData, type DataPlace } from './wal-directory.ts';
 
 const PRIVATE = 0o700;
 /** The only entry that is ever deleted, so no operator's copy should have this name. */
@@ -23,20 +22,20 @@ export interface Staging {
   install(): void;
 }
 
-export function stagingPathOf(dataDir: string): string {
-  return `${dataDir}.new`;
+export function stagingPathOf({ dataDir, isFixed }: DataPlace): string {
+  return `${isFixed === true ? join(dataDir, 'data') : dataDir}.new`;
 }
 
 /** `user` is undefined if the member runs as the current user. */
 export async function withStaging<T>(
-  paths: DirectoryPaths,
+  paths: DataPlace,
   user: Owner | undefined,
   body: (staging: Staging) => Promise<T>,
 ): Promise<T> {
   const { dataDir } = paths;
-  const path = stagingPathOf(dataDir);
-  makeDirectory(dirname(dataDir), PRIVATE, user);
-  checkStaging(dataDir);
+  const path = stagingPathOf(paths);
+  makeDirectory(dirname(path), PRIVATE, user);
+  checkStaging(paths);
   const fd = openPrivate(path, user);
   const parent = user === undefined ? path : `/proc/${process.pid}/fd/${fd}`;
   const dir = join(parent, CONTENT);
@@ -44,7 +43,7 @@ export async function withStaging<T>(
   const install = (): void => {
     installWal(dir, paths, user);
     handOver(dir, user);
-    rename(dir, dataDir);
+    moveData(paths, dir, dataDir);
   };
   try {
     clear();
@@ -63,13 +62,14 @@ export async function withStaging<T>(
 }
 
 /** Throws if a new data directory could not be built, or put in place. */
-export function checkStaging(dataDir: string): void {
-  const path = stagingPathOf(dataDir);
+export function checkStaging(place: DataPlace): void {
+  const { dataDir } = place;
+  const path = stagingPathOf(place);
   const left = fs.lstatSync(path, { throwIfNoEntry: false });
   if (left !== undefined && (!left.isDirectory() || fs.readdirSync(path).some((name) => name !== CONTENT)))
     throw inTheWay(path);
   const found = fs.lstatSync(dataDir, { throwIfNoEntry: false });
-  if (found?.isDirectory() !== true) return;
+  if (found?.isDirectory() !== true || place.isFixed === true) return;
   if (found.dev !== fs.statSync(dirname(dataDir)).dev)
     throw new Error(`${dataDir} is a mount point, and cannot be replaced: mount the volume at ${dirname(dataDir)}`);
   if (!hasData(dataDir) && fs.readdirSync(dataDir).length > 0)

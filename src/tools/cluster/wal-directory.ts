@@ -9,12 +9,31 @@ import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { linkOrCopy } from '#adapters/storage/atomic-files.ts';
 import type { DirectoryPaths } from '#core/ports/directory-access.ts';
+import { MEMBER_DIR } from '#member/bootstrap/directory/data-directory.ts';
 import type { Installed } from './config-file.ts';
 import { asidePath, hasData, makeDirectory, rename, SECRET, sync, writeFile } from './files.ts';
 import type { Owner } from './host.ts';
 import { withRightsOf } from './service-user.ts';
 
 const PRIVATE = 0o700;
+
+export interface DataPlace extends DirectoryPaths {
+  /** The data directory is a pod's volume, and often a mount point. It stays, and only its folder `member` moves. */
+  readonly isFixed?: boolean;
+}
+
+/** A free path for a data directory that holds the old data. */
+export function asidePathOf({ dataDir, isFixed }: DataPlace): string {
+  return asidePath(isFixed === true ? join(dataDir, 'data') : dataDir);
+}
+
+/** Moves a member's data in one rename. One of the two directories is that of `place`. */
+export function moveData({ isFixed }: DataPlace, from: string, to: string): void {
+  if (isFixed !== true) return rename(from, to);
+  makeDirectory(to, PRIVATE);
+  rename(join(from, MEMBER_DIR), join(to, MEMBER_DIR));
+  sync(from);
+}
 
 /** Empty if the WAL is at its default place. */
 export function walDirOf({ config: { dataDir, walDir } }: Pick<Installed, 'config'>): string {
@@ -64,7 +83,7 @@ export function prepareWalDir({ dataDir, walDir }: DirectoryPaths, user: Owner |
  * Renames a stopped member's data directory to `path`. Its WAL stays on its volume, and a link at the default place
  * leads there, so that every command can read the old data. Returns the folders that hold what was found.
  */
-export function setAside(paths: DirectoryPaths, path: string, user: Owner | undefined): string[] {
+export function setAside(paths: DataPlace, path: string, user: Owner | undefined): string[] {
   const { dataDir, walDir } = paths;
   const movesData = hasData(dataDir);
   const segments = isWalOutside(paths) ? segmentsIn(walDir) : [];
@@ -78,7 +97,7 @@ export function setAside(paths: DirectoryPaths, path: string, user: Owner | unde
     });
   } else if (movesData && walDir !== '' && !isWalOutside(paths))
     withRightsOf(user, () => linkWal(dataDir, relative(dirname(defaultWalDir(dataDir)), walDir)));
-  if (movesData) rename(dataDir, path);
+  if (movesData) moveData(paths, dataDir, path);
   for (const name of segments) withRightsOf(user, () => fs.rmSync(join(walDir, name)));
   if (segments.length > 0) sync(walDir);
   return [...(movesData ? [path] : []), ...(segments.length > 0 ? [kept] : [])];

@@ -32,8 +32,10 @@ const CHECKS = {
   backup: checkBackup,
 } satisfies Record<string, (facts: ClusterFacts) => Findings>;
 
-export type CheckName = keyof typeof CHECKS;
-export const CHECK_NAMES = Object.keys(CHECKS) as readonly CheckName[];
+/** `kubeadm` examines the node on which doctor runs, and appears only there. */
+export type CheckName = keyof typeof CHECKS | 'kubeadm';
+export const CHECK_NAMES = Object.keys(CHECKS) as readonly (keyof typeof CHECKS)[];
+export const SKIPPABLE: readonly CheckName[] = [...CHECK_NAMES, 'kubeadm'];
 
 export interface CheckResult {
   readonly name: CheckName;
@@ -48,7 +50,11 @@ export interface Report {
   readonly skipped: readonly CheckName[];
 }
 
-export function runChecks(facts: ClusterFacts, skipped: readonly CheckName[]): Report {
+export function runChecks(
+  facts: ClusterFacts,
+  skipped: readonly CheckName[],
+  kubeadm: readonly Finding[] = [],
+): Report {
   const checks = CHECK_NAMES.filter((name) => !skipped.includes(name)).map((name): CheckResult => {
     const all = merged([CHECKS[name](facts)].flat());
     // A member that was not reached is reported once. Every other check names the members that it has examined.
@@ -56,6 +62,7 @@ export function runChecks(facts: ClusterFacts, skipped: readonly CheckName[]): R
     const findings = own.length > 0 ? own : all;
     return { name, status: worstOf(findings), findings };
   });
+  if (kubeadm.length > 0) checks.push({ name: 'kubeadm', status: worstOf(kubeadm), findings: kubeadm });
   return { status: worstOf(checks), checks, skipped };
 }
 

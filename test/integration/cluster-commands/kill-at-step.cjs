@@ -3,7 +3,7 @@ const passed = JSON.parse(process.env.KILLED_AT);
 let remaining = Number(process.env.KILL_STRIDE);
 const write = process.stderr.write.bind(process.stderr);
 process.stderr.write = (line, ...rest) => {
-  const point = /^(?:\[\d+\/\d+\] .*| +(?:Start the member|The old data)|STATE)/
+  const point = /^(?:\[\d+\/\d+\] .*| +(?:Start the member|The old data|Convert the|Replace the)|STATE)/
     .exec(line)?.[0]
     .replace(/^\[.*?\]/, '');
   if (point === undefined || passed.includes(point)) return write(line, ...rest);

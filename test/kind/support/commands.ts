@@ -62,6 +62,6 @@ export async function eventually<T>(attempt: () => Promise<T>, timeoutMs = 6 * 6
 }
 
 /** A container's IPv4 address, which the test process can reach. */
-export function addressOf(container: string): Promise<string> {
-  return docker('inspect', '--format', '{{.NetworkSettings.Networks.kind.IPAddress}}', container);
+export function addressOf(container: string, network = 'kind'): Promise<string> {
+  return docker('inspect', '--format', `{{.NetworkSettings.Networks.${network}.IPAddress}}`, container);
 }

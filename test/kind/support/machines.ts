@@ -10,6 +10,7 @@ import { docker, eventually, NODE_IMAGE, REPO, run } from './commands.ts';
 import { step } from './page.ts';
 
 export const NETWORK = 'kubeadm';
+const BACKUP_VOLUME = 'kubeadm-backup';
 const LOAD_BALANCER = 'api.example';
 /** The tests' kernel need not match kubeadm's list, and its test Job gets only 15 s. */
 const IGNORED_CHECKS = 'SystemVerification,CreateJob';
@@ -62,6 +63,7 @@ export async function createNetwork(): Promise<void> {
 export async function removeNetwork(): Promise<void> {
   const containers = await docker('ps', '--all', '--quiet', '--filter', `network=${NETWORK}`);
   if (containers !== '') await docker('rm', '--force', '--volumes', ...containers.split('\n'));
+  await docker('volume', 'rm', '--force', BACKUP_VOLUME);
   await docker('network', 'rm', NETWORK);
 }
 
@@ -74,7 +76,8 @@ export class Machine {
     const alias = n === 1 ? ['--network-alias', LOAD_BALANCER] : [];
     const network = ['--hostname', name, '--network', NETWORK, '--ip', `10.0.0.${n}`, ...alias];
     const asKindDoes = '--tty --privileged --cgroupns=private --tmpfs /tmp --tmpfs /run --volume /var'.split(' ');
-    await docker('run', '--detach', '--name', name, ...network, ...asKindDoes, NODE_IMAGE);
+    const sharedFolder = ['--volume', `${BACKUP_VOLUME}:/mnt/backup`];
+    await docker('run', '--detach', '--name', name, ...network, ...asKindDoes, ...sharedFolder, NODE_IMAGE);
     await docker('cp', join(REPO, 'deploy'), `${name}:/`);
     await run('docker', ['exec', '--interactive', name, 'tee', '/prelude'], `${PRELUDE}\n${step('ectl')}\n`);
     const machine = new Machine(name);

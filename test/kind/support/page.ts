@@ -1,13 +1,13 @@
-/** The commands of docs/kubernetes.md. */
+/** The commands of docs/kubernetes.md and docs/kubeadm-by-hand.md. */
 import { expect } from 'vitest';
 import { readSteps } from '../../support/migration-guide.ts';
 
-const STEPS = readSteps('kubernetes.md');
+const STEPS = new Map([...readSteps('kubernetes.md'), ...readSteps('kubeadm-by-hand.md')]);
 
 /** The code block that is marked with this step. */
 export function step(name: string): string {
   const code = STEPS.get(name);
-  if (code === undefined) throw new Error(`docs/kubernetes.md has no step ${name}`);
+  if (code === undefined) throw new Error(`the pages on Kubernetes have no step ${name}`);
   return code;
 }
 

@@ -1,9 +1,10 @@
-/** On a machine that the cluster commands set up, its member is the default target of the client commands. */
-import { accessSync, constants } from 'node:fs';
+/** On a machine that the cluster commands set up, and on a kubeadm node, its member is the default target of the client commands. */
+import { accessSync, constants, existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
-import { layoutOf, pairOf, SYSTEM_LAYOUT, type Layout } from '../../cluster/host.ts';
+import { kubernetesDir, layoutOf, pairOf, SYSTEM_LAYOUT, type Layout } from '../../cluster/host.ts';
+import type { NodeFiles } from '../../cluster/kubeadm/node-files.ts';
 import type { Args } from '../data/command-parts.ts';
 import { connectionSettings, isGiven } from './options.ts';
 
@@ -18,10 +19,10 @@ const TLS_FLAGS = ['cacert', 'cert', 'key', 'insecure-skip-tls-verify', 'insecur
 export async function withLocalMember(
   args: Args,
   env: NodeJS.ProcessEnv = process.env,
-  layouts: readonly Layout[] = defaultLayouts(),
+  layouts?: readonly Layout[],
 ): Promise<Args> {
   if (isGiven(args, env, 'endpoints') || isGiven(args, env, 'discovery-srv')) return args;
-  const layout = layouts.find(isReadable);
+  const layout = layouts === undefined ? await localLayout() : layouts.find(isReadable);
   if (layout === undefined) return args;
   const { readInstalled } = await import('../../cluster/config-file.ts');
   const { memberEndpoints } = await import('../../cluster/identity.ts');
@@ -52,6 +53,21 @@ export async function localConfig(layouts: readonly Layout[] = defaultLayouts())
   return import('../../cluster/config-file.ts')
     .then(({ readInstalled }) => readInstalled(layout)?.config)
     .catch(() => undefined);
+}
+
+/** The kubeadm node whose member is the default target. */
+export async function localNode(): Promise<NodeFiles | undefined> {
+  const dir = kubernetesDir();
+  if (defaultLayouts().some(isReadable) || !existsSync(join(dir, 'manifests'))) return undefined;
+  const node = new (await import('../../cluster/kubeadm/node-files.ts')).NodeFiles(dir);
+  return node.isReadable ? node : undefined;
+}
+
+async function localLayout(): Promise<Layout | undefined> {
+  const node = await localNode();
+  if (node === undefined) return defaultLayouts().find(isReadable);
+  const layout = (await import('../../cluster/kubeadm/settings.ts')).kubeadmLayout(node);
+  return isReadable(layout) ? layout : undefined;
 }
 
 function defaultLayouts(): Layout[] {

@@ -71,7 +71,7 @@ export class ClusterClient implements ClusterApi {
   }
 
   async status(url: string): Promise<MemberStatus> {
-    return statusOf(url, rpc.decodeStatusResponse(await this.#call(url, 'Maintenance/Status', EMPTY)));
+    return statusOf(url, rpc.decodeStatusResponse(await this.call(url, 'Maintenance/Status', EMPTY)));
   }
 
   async state(url: string): Promise<MemberState> {
@@ -83,14 +83,14 @@ export class ClusterClient implements ClusterApi {
   }
 
   async reachPeer(peerUrl: string): Promise<void> {
-    await this.#getFromPeer(peerUrl, '/version');
+    await this.getFromPeer(peerUrl, '/version');
   }
 
   async listAtPeer(peerUrl: string): Promise<ListedMember[]> {
-    return parseMembers(await this.#getFromPeer(peerUrl, '/members')).map(listedOf);
+    return parseMembers(await this.getFromPeer(peerUrl, '/members')).map(listedOf);
   }
 
-  async #getFromPeer(peerUrl: string, path: string): Promise<string> {
+  async getFromPeer(peerUrl: string, path: string): Promise<string> {
     const route = await this.#route(peerUrl);
     if (!route.isTls) throw new Refusal(`${peerUrl} has no TLS: follow docs/migrate-from-etcd.md, or turn TLS on`);
     const client = new HttpClient(route, this.#settings);
@@ -104,24 +104,24 @@ export class ClusterClient implements ClusterApi {
   }
 
   async addLearner(url: string, peerUrl: string): Promise<void> {
-    await this.#call(url, 'Cluster/MemberAdd', rpc.encodeMemberAddRequest({ peerURLs: [peerUrl], isLearner: true }));
+    await this.call(url, 'Cluster/MemberAdd', rpc.encodeMemberAddRequest({ peerURLs: [peerUrl], isLearner: true }));
   }
 
   async promote(url: string, id: string): Promise<void> {
-    await this.#call(url, 'Cluster/MemberPromote', rpc.encodeMemberPromoteRequest({ ID: BigInt(`0x${id}`) }));
+    await this.call(url, 'Cluster/MemberPromote', rpc.encodeMemberPromoteRequest({ ID: BigInt(`0x${id}`) }));
   }
 
   async remove(url: string, id: string): Promise<void> {
-    await this.#call(url, 'Cluster/MemberRemove', rpc.encodeMemberRemoveRequest({ ID: BigInt(`0x${id}`) }));
+    await this.call(url, 'Cluster/MemberRemove', rpc.encodeMemberRemoveRequest({ ID: BigInt(`0x${id}`) }));
   }
 
   async moveLeader(leaderUrl: string, id: string): Promise<void> {
-    await this.#call(leaderUrl, 'Maintenance/MoveLeader', rpc.encodeMoveLeaderRequest({ targetID: BigInt(`0x${id}`) }));
+    await this.call(leaderUrl, 'Maintenance/MoveLeader', rpc.encodeMoveLeaderRequest({ targetID: BigInt(`0x${id}`) }));
   }
 
   async #probe(url: string): Promise<Probe> {
     const route = await this.#route(url);
-    const response = rpc.decodeStatusResponse(await this.#call(url, 'Maintenance/Status', EMPTY));
+    const response = rpc.decodeStatusResponse(await this.call(url, 'Maintenance/Status', EMPTY));
     const [linearizable, scraped] = await Promise.all([
       response.isLearner ? 'it is a learner' : this.#list(url, true).catch(messageOf),
       readScrape(route, this.#settings),
@@ -153,7 +153,7 @@ export class ClusterClient implements ClusterApi {
     const metadata = new Metadata();
     // Without a leader, the member then responds at once.
     if (linearizable) metadata.set('hasleader', 'true');
-    const response = await this.#call(
+    const response = await this.call(
       url,
       'Cluster/MemberList',
       rpc.encodeMemberListRequest({ linearizable }),
@@ -168,7 +168,7 @@ export class ClusterClient implements ClusterApi {
     }));
   }
 
-  async #call(url: string, method: string, request: Uint8Array, metadata = new Metadata()): Promise<Uint8Array> {
+  async call(url: string, method: string, request: Uint8Array, metadata = new Metadata()): Promise<Uint8Array> {
     const route = await this.#route(url);
     const channel = new Channel(route, this.#settings);
     try {

@@ -7,6 +7,7 @@ import { guarded, text, type Args } from '../data/command-parts.ts';
 import type { Output } from '../output.ts';
 import type * as Certs from './certs.ts';
 import type { Outcome } from './context.ts';
+import type * as Kubeadm from './kubeadm.ts';
 import type * as Membership from './membership.ts';
 
 type OptionTable = Readonly<Record<string, Options>>;
@@ -54,7 +55,12 @@ const CONNECTION: OptionTable = {
   ...TIMEOUT,
 };
 const OTHER_MEMBER: OptionTable = { name: string('the name or ID of a quorate or etcd member', "this machine's") };
+const SWITCH: OptionTable = {
+  apply: { type: 'boolean', describe: 'switch; without it, only check and print the plan' },
+  'allow-downtime': { type: 'boolean', describe: 'switch although the other voters are no quorum' },
+};
 
+const kubeadm = (): Promise<typeof Kubeadm> => import('./kubeadm.ts');
 const membership = (): Promise<typeof Membership> => import('./membership.ts');
 const certs = (): Promise<typeof Certs> => import('./certs.ts');
 
@@ -117,6 +123,23 @@ const DEFINITIONS: readonly Definition[] = [
     },
     async () => (await import('./recover.ts')).runRecover,
   ],
+  [
+    'adopt',
+    {
+      ...SWITCH,
+      image: string("quorate's kubeadm image in a registry, as REPOSITORY/etcd:TAG"),
+      'image-file': string('the image as a file', "the release's"),
+      'backup-key-file': string("for a node that has yet to join: the backup's key"),
+      'backup-to': string("for such a node: the backup's URL; S3 credentials come from the AWS_ variables"),
+      ...TIMEOUT,
+    },
+    async () => (await kubeadm()).runAdopt,
+  ],
+  [
+    'revert',
+    { ...SWITCH, image: string("etcd's image, with its version in the tag", 'the former one'), ...TIMEOUT },
+    async () => (await kubeadm()).runRevert,
+  ],
 ];
 
 const CERTS: readonly (readonly [string, Definition])[] = [
@@ -163,7 +186,7 @@ export function clusterCommands(output: Output, _access: unknown, ended: (exitCo
         const isJson = text(args, 'write-out') === 'json';
         try {
           const [{ withContext }, run] = await Promise.all([import('./context.ts'), load()]);
-          outcome = await withContext(args, output, (context) => run(context, args));
+          outcome = await withContext(command.split(' ')[0] ?? '', args, output, (context) => run(context, args));
           return isJson ? JSON.stringify(outcome.json) : outcome.lines.join('\n');
         } catch (error) {
           if (isJson) output.out(JSON.stringify({ error: messageOf(error) }));

@@ -1,9 +1,13 @@
 /** Runs `configure`, and words its result. */
 import { requireInstalled } from '../../cluster/config-file.ts';
 import { configure, type Configured } from '../../cluster/configure.ts';
+import { isKubeadm } from '../../cluster/kubeadm/host.ts';
 import type { Context } from '../../cluster/steps.ts';
 import { text, type Args } from '../data/command-parts.ts';
 import { givenSettings, locked, readInvitation, type Outcome } from './context.ts';
+import { recordSettings, requireAdopted } from './kubeadm.ts';
+
+const NEXT = 'Next: `quorate configure` on each remaining machine, one at a time. Then store a new invitation.';
 
 const RESULTS: Readonly<Record<Configured['state'], string>> = {
   unchanged: 'has these settings already',
@@ -14,23 +18,29 @@ const RESULTS: Readonly<Record<Configured['state'], string>> = {
 };
 
 export async function runConfigure(context: Context, args: Args): Promise<Outcome> {
-  const { name } = requireInstalled(context.host.layout).machine;
+  const { host } = context;
+  const { name } = requireInstalled(host.layout).machine;
+  const given = givenSettings(args);
+  const options = host.layout.pod?.asFlags(given.options) ?? given.options;
+  if (isKubeadm(host)) requireAdopted(host);
   const request = {
-    given: givenSettings(args),
+    given: { ...given, options },
     invitation: 'invitation' in args ? await readInvitation(text(args, 'invitation') || '-') : undefined,
     allowsDowntime: args['allow-downtime'] === true,
     isDryRun: args['dry-run'] === true,
   };
   const result = await locked(context, () => configure(context, request));
   const isChanged = result.state !== 'unchanged' && result.state !== 'planned';
+  const rest = isKubeadm(host)
+    ? await recordSettings({ ...context, host }, Object.keys(options), result)
+    : { lines: isChanged ? [NEXT] : [], json: {} };
   return {
+    ...rest,
     lines: [
       `${name} ${RESULTS[result.state]}.`,
       ...result.differing.map((other) => `${other.name} still differs in ${other.settings.join(', ')}.`),
-      ...(isChanged
-        ? ['Next: `quorate configure` on each remaining machine, one at a time. Then store a new invitation.']
-        : []),
+      ...rest.lines,
     ],
-    json: { name, ...result },
+    json: { name, ...result, ...rest.json },
   };
 }

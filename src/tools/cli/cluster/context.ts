@@ -12,6 +12,7 @@ import { pairOf, type Host } from '../../cluster/host.ts';
 import { locateCluster, type ClusterAddress } from '../../cluster/identity.ts';
 import type { Given } from '../../cluster/inputs.ts';
 import { parseInvitation, type Invitation } from '../../cluster/invitation.ts';
+import { kubeadmHost } from '../../cluster/kubeadm/host.ts';
 import { checkAddress, type MachineChoice } from '../../cluster/machine.ts';
 import { programOf } from '../../cluster/program.ts';
 import type { Context, Reporter } from '../../cluster/steps.ts';
@@ -23,6 +24,7 @@ import { BadArguments, milliseconds, text, valueOf, type Args } from '../data/co
 import type { Output } from '../output.ts';
 import { temporaryDirectory } from '../temporary-files.ts';
 import { ClusterClient } from './cluster-client.ts';
+import { kubeadmNodeFor } from './kubeadm-node.ts';
 
 const REQUEST_TIMEOUT_MS = 5000;
 
@@ -33,17 +35,20 @@ export interface Outcome {
   readonly exitCode?: number;
 }
 
-export async function withContext<T>(args: Args, output: Output, body: (context: Context) => Promise<T>): Promise<T> {
+/** `command` is its last word, such as `join` or `renew`. */
+export async function withContext<T>(
+  command: string,
+  args: Args,
+  output: Output,
+  body: (context: Context) => Promise<T>,
+): Promise<T> {
   const report: Reporter = {
     say: (line) => output.error(line),
     note: (line) => output.error(`      ${line}`),
     warn: (line) => output.error(`Warning: ${line}`),
   };
-  const dir = optional(args, 'dir');
-  const host =
-    dir === undefined && hasSystemd()
-      ? systemdHost(programOf(process))
-      : folderHost(resolve(dir ?? join(homedir(), '.quorate')), programOf(process), report);
+  const timeoutMs = 'timeout' in args ? milliseconds(args, 'timeout') : 0;
+  const host = hostOf(command, args, report, timeoutMs);
   let temporary: ReturnType<typeof temporaryDirectory> | undefined;
   // The connection layer takes files.
   const asFiles = ({ ca, cert, key }: Credentials): Partial<ConnectionSettings> => {
@@ -58,10 +63,18 @@ export async function withContext<T>(args: Args, output: Output, body: (context:
   const connect = (credentials?: Credentials): ClusterClient =>
     new ClusterClient({ ...ownConnection(args, host), ...(credentials && asFiles(credentials)) });
   try {
-    return await body({ host, report, connect, timeoutMs: 'timeout' in args ? milliseconds(args, 'timeout') : 0 });
+    return await body({ host, report, connect, timeoutMs });
   } finally {
     temporary?.remove();
   }
+}
+
+function hostOf(command: string, args: Args, report: Reporter, timeoutMs: number): Host {
+  const dir = optional(args, 'dir');
+  const node = kubeadmNodeFor(command, args, dir);
+  if (node !== undefined) return kubeadmHost(node, programOf(process), timeoutMs);
+  if (dir === undefined && hasSystemd()) return systemdHost(programOf(process));
+  return folderHost(resolve(dir ?? join(homedir(), '.quorate')), programOf(process), report);
 }
 
 /** Keeps other commands from changing this machine meanwhile. */
@@ -75,7 +88,7 @@ export async function locked<T>({ host }: Context, body: () => Promise<T>): Prom
 }
 
 /** ETCDCTL_ variables are not read: they may be meant for another cluster than this machine's. */
-function ownConnection(args: Args, { layout }: Host): ConnectionSettings {
+export function ownConnection(args: Args, { layout }: Host): ConnectionSettings {
   const own = existsSync(layout.configFile) && { cacert: layout.caCertificates, ...pairOf(layout, 'client') };
   const settings = connectionSettings({ ...own, ...args }, {});
   return { ...settings, commandTimeoutMs: settings.commandTimeoutMs || REQUEST_TIMEOUT_MS };

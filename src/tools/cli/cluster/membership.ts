@@ -10,10 +10,13 @@ import { init } from '../../cluster/init.ts';
 import { chooseSettings, requireApplied, warnOfNoBackup, warnOfOwnKeys } from '../../cluster/inputs.ts';
 import { invite, saveInvitation } from '../../cluster/invitation.ts';
 import { join } from '../../cluster/join.ts';
+import { findCluster } from '../../cluster/kubeadm/find-cluster.ts';
+import { isKubeadm, type KubeadmHost } from '../../cluster/kubeadm/host.ts';
 import { findMember, leave, type Leaver, type Left } from '../../cluster/leave.ts';
 import { chooseMachine, clientUrlOf, interfaceAddresses, type MachineChoice } from '../../cluster/machine.ts';
 import { sizeWarning, whyNotStop } from '../../cluster/quorum.ts';
-import { completeSettings, installedSettings, withNewKeys } from '../../cluster/settings.ts';
+import { readRecord, writeRecord } from '../../cluster/record.ts';
+import { completeSettings, installedSettings, mergeSettings, withNewKeys } from '../../cluster/settings.ts';
 import type { SettingsChoice } from '../../cluster/settings.ts';
 import { Setup } from '../../cluster/setup.ts';
 import { retry, type Context } from '../../cluster/steps.ts';
@@ -22,9 +25,11 @@ import { BadArguments, text, type Args } from '../data/command-parts.ts';
 import { anyCluster, givenEndpoints, givenMachine, givenSettings, locked } from './context.ts';
 import { optional, readInvitation, type Outcome } from './context.ts';
 import { columns } from './columns.ts';
+import { checkNodeSetup, withControlPlane } from './kubeadm.ts';
 
 /** The options come first, then what the invitation says, then what the machine has. */
 export function setupOf(context: Context, args: Args, invited: MachineChoice, settings: SettingsChoice): Setup {
+  if (isKubeadm(context.host)) checkNodeSetup(context.host, args, context.report);
   const choices = [givenMachine(args), invited, readInstalled(context.host.layout)?.machine ?? {}];
   const machine = chooseMachine(choices, interfaceAddresses());
   return new Setup(
@@ -87,6 +92,7 @@ function protectStdout(): void {
 }
 
 export async function runJoin(context: Context, args: Args): Promise<Outcome> {
+  if (isKubeadm(context.host)) return rejoinNode(context, context.host, args);
   const path = args['invitation'] === undefined ? undefined : text(args, 'invitation') || '-';
   if (path === undefined && !['endpoints', 'cacert', 'ca-key', 'settings'].every((name) => name in args))
     throw new BadArguments('give an invitation, or else --endpoints, --cacert, --ca-key and --settings');
@@ -101,6 +107,19 @@ export async function runJoin(context: Context, args: Args): Promise<Outcome> {
     requireApplied(setup, given);
     const { name } = setup.machine;
     return changed(context, view, `${name} is a voter.`, { name });
+  });
+}
+
+function rejoinNode(context: Context, host: KubeadmHost, args: Args): Promise<Outcome> {
+  return locked(context, async () => {
+    const installed = requireInstalled(host.layout);
+    const setup = setupOf(context, args, {}, mergeSettings(installedSettings(host.layout, installed)));
+    const { endpoints, clusterId } = await findCluster(context, installed, givenEndpoints(args));
+    // The old data, which names the peers, is about to be set aside.
+    writeRecord(host.layout, { ...readRecord(host.layout), endpoints });
+    const view = await join(setup, { endpoints, clusterId, replace: optional(args, 'replace') });
+    const { name } = setup.machine;
+    return withControlPlane(context, changed(context, view, `${name} is a voter.`, { name }));
   });
 }
 

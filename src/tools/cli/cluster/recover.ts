@@ -16,6 +16,7 @@ import { targetOf, warnOfFuture } from '../data/backup-commands.ts';
 import { BadArguments, text, type Args } from '../data/command-parts.ts';
 import { columns } from './columns.ts';
 import { givenEndpoints, givenSettings, listOf, locked, optional, readInvitation, type Outcome } from './context.ts';
+import { withControlPlane } from './kubeadm.ts';
 import { setupOf } from './membership.ts';
 import { StoredSurvivors } from './survivors.ts';
 
@@ -74,7 +75,7 @@ function sourcesOf(setup: Setup, args: Args): Sources {
   const current = (dir: string): string => (dir === resolve(setup.dataDir) ? (own[0] ?? dir) : dir);
   const given = [...paths, ...(from === undefined || from === BACKUP ? [] : [from])];
   const dirs = [...new Set([...own, ...given.map(current)])];
-  const staging = `${realPathOf(resolve(stagingPathOf(setup.dataDir)))}${sep}`;
+  const staging = `${realPathOf(resolve(stagingPathOf(setup)))}${sep}`;
   const staged = dirs.find((dir) => `${realPathOf(dir)}${sep}`.startsWith(staging));
   if (staged !== undefined) throw new Error(`the new data is built in place of ${staged}: move it elsewhere first`);
   const { name, address, port } = setup.machine;
@@ -109,12 +110,15 @@ async function applied(setup: Setup, request: RecoveryRequest): Promise<Outcome>
   const endpoint = clientUrlOf(setup.machine);
   const serves = setup.context.host.isManaged ? 'serves' : 'will serve';
   const stayOff = `Keep the members ${gone.join(', ')} off until \`join\` has set their data aside: they could form the old cluster again.`;
-  return {
+  const isNode = setup.context.host.layout.pod !== undefined;
+  return withControlPlane(setup.context, {
     lines: [
       `Recovered all writes up to revision ${revision} from ${source}. ${setup.machine.name} ${serves} at ${endpoint}.`,
       ...(gone.length === 0 ? [] : [stayOff]),
-      'Next: a new `quorate invite` here, and `quorate join` on each other machine.',
+      isNode
+        ? 'Next: `quorate join` on each other node.'
+        : 'Next: a new `quorate invite` here, and `quorate join` on each other machine.',
     ],
     json: { isApplied: true, source, revision, endpoint, gone },
-  };
+  });
 }

@@ -1,7 +1,7 @@
 /** The options and exit statuses of `quorate doctor` and `quorate drill`. */
 import type { CommandModule, Options } from 'yargs';
 import { COMMANDS } from '#adapters/config/commands.ts';
-import { CHECK_NAMES } from '../../doctor/checks.ts';
+import { SKIPPABLE } from '../../doctor/checks.ts';
 import type { Status } from '../../doctor/finding.ts';
 import type { DirectoryAccess } from '#core/ports/directory-access.ts';
 import { connectionOptions } from '../client/options.ts';
@@ -23,7 +23,7 @@ const EXIT_CODES: Readonly<Record<Status, number>> = {
 
 const DOCTOR_OPTIONS: Record<string, Options> = {
   deep: { type: 'boolean', describe: "also compare the voters' hashes, for which each reads all its data" },
-  skip: { type: 'string', describe: `checks to leave out, separated by commas: ${CHECK_NAMES.join(', ')}` },
+  skip: { type: 'string', describe: `checks to leave out, separated by commas: ${SKIPPABLE.join(', ')}` },
   'metrics-urls': {
     type: 'string',
     describe: 'metrics ports, separated by commas, of members whose client port serves no metrics',

@@ -1,10 +1,12 @@
 /** `quorate doctor`: logs in, gathers the facts, and runs the checks. */
 import { EtcdError, isEtcdError } from '#core/base/etcd-error.ts';
 import { safeText } from '#core/base/key-text.ts';
-import { CHECK_NAMES, runChecks, type CheckName, type Report } from '../../doctor/checks.ts';
+import { SKIPPABLE, runChecks, type CheckName, type Report } from '../../doctor/checks.ts';
+import { isQuorate, Missing, type ClusterFacts } from '../../doctor/facts.ts';
+import type { Finding } from '../../doctor/finding.ts';
 import { CALL_TIMEOUT_MS } from '../client/channel.ts';
 import { withConnection } from '../client/connection.ts';
-import { withLocalMember } from '../client/local-member.ts';
+import { localNode, withLocalMember } from '../client/local-member.ts';
 import { connectionSettings } from '../client/options.ts';
 import { BadArguments, warnOfNoEffect, type Args } from '../data/command-parts.ts';
 import type { Output } from '../output.ts';
@@ -27,7 +29,18 @@ export async function doctor(given: Args, output: Output): Promise<Report> {
     skipped,
     hashTimeoutMs: isDeep ? commandTimeoutMs || CALL_TIMEOUT_MS : undefined,
   });
-  return runChecks(facts, skipped);
+  const isLocal = args['endpoints'] !== given['endpoints'];
+  return runChecks(facts, skipped, isLocal && !skipped.includes('kubeadm') ? await examineNode(facts) : []);
+}
+
+async function examineNode({ members }: ClusterFacts): Promise<Finding[]> {
+  const node = await localNode();
+  if (node === undefined) return [];
+  const { kubeadmFindings } = await import('../../cluster/kubeadm/kubeadm-config.ts');
+  const scraped = members.flatMap(({ name, scrape }) =>
+    scrape instanceof Missing ? [] : [[name, isQuorate(scrape)] as const],
+  );
+  return scraped.length === 0 ? [] : kubeadmFindings(node, new Map(scraped));
 }
 
 /** A login needs a quorum, and the examination goes on without one. */
@@ -48,9 +61,9 @@ async function logIn(args: Args, output: Output): Promise<Session | undefined> {
 
 function skippedChecks(args: Args): CheckName[] {
   const names = listOf(args, 'skip');
-  const invalid = names.find((name) => !CHECK_NAMES.includes(name as CheckName));
-  if (invalid === undefined) return CHECK_NAMES.filter((name) => names.includes(name));
-  throw new BadArguments(`invalid argument ${JSON.stringify(invalid)} for --skip: one of ${CHECK_NAMES.join(', ')}`);
+  const invalid = names.find((name) => !SKIPPABLE.includes(name as CheckName));
+  if (invalid === undefined) return SKIPPABLE.filter((name) => names.includes(name));
+  throw new BadArguments(`invalid argument ${JSON.stringify(invalid)} for --skip: one of ${SKIPPABLE.join(', ')}`);
 }
 
 function listOf(args: Args, name: string): string[] {

@@ -4,11 +4,13 @@ import { areComparable } from '../../doctor/integrity.ts';
 import { decodeHashKVResponse, decodeRangeResponse, encodeHashKVRequest, encodeRangeRequest } from '#core/gen/rpc.ts';
 import { observe, PROBE_KEY, readStatus, type RpcProbe } from './prober.ts';
 
+type Voter = Pick<RpcProbe, 'call' | 'memberId' | 'readError'>;
+
 /** A compaction may remove the revision, or reach the members at different times. */
 const ATTEMPTS = 3;
 
 export async function readHashes(
-  voters: readonly RpcProbe[],
+  voters: readonly Voter[],
   timeoutMs: number,
 ): Promise<Map<string, Observed<MemberHash>>> {
   let hashes: Observed<MemberHash>[] = [];
@@ -34,13 +36,13 @@ function metCompaction(hashes: readonly Observed<MemberHash>[]): boolean {
 }
 
 /** With a quorum, every member must reach the highest revision. Without one, only the lowest is common. */
-async function commonRevision(voters: readonly RpcProbe[]): Promise<number> {
+async function commonRevision(voters: readonly Voter[]): Promise<number> {
   const statuses = await Promise.all(voters.map(({ call }) => readStatus(call)));
   const revisions = statuses.flatMap((status) => known(status)?.header?.revision ?? []).sort((a, b) => a - b);
   return revisions.at(voters.some(({ readError }) => readError === undefined) ? -1 : 0) ?? 0;
 }
 
-async function hashOf({ call, readError }: RpcProbe, revision: number, timeoutMs: number): Promise<MemberHash> {
+export async function hashOf({ call, readError }: Voter, revision: number, timeoutMs: number): Promise<MemberHash> {
   if (readError === undefined) {
     const { header } = decodeRangeResponse(
       await call('KV/Range', encodeRangeRequest({ key: PROBE_KEY, countOnly: true })),

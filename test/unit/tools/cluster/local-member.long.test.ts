@@ -18,7 +18,7 @@ test.for([
   ['a certificate, and a closed default endpoint', { cert: 'own' }, {}, /2380/, ['endpoints']],
 ] as const)('the options that are added with %s', async ([, args, env, open, added]) => {
   const cluster = new DescribedCluster([voter(2)]).install();
-  await cluster.setup('q2').certificatesStep().run();
+  await cluster.setup('q2').certificateSteps()[0]?.run();
   vi.mocked(acceptsConnections).mockImplementation((url) => Promise.resolve(open.test(url)));
   const result = await withLocalMember(args, env, [cluster.host.layout]);
   expect(result).toMatchObject(args);

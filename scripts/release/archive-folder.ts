@@ -1,0 +1,20 @@
+/** The folder that a release archive holds. */
+import { cpSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { IMAGE_FILE } from '#tools/cluster/kubeadm/images.ts';
+import { launcherScript } from '../build/launcher.ts';
+import { addNode, ARCHIVE_DOCUMENTS, copyProgram, REPO } from './program-files.ts';
+
+/** `packages`: a folder with node_modules for that processor. */
+export function writeArchiveFolder(dir: string, packages: string, arch: string): void {
+  const lib = join(dir, 'lib');
+  copyProgram(lib, packages, arch);
+  addNode(lib, join(lib, 'node'), { packages, arch });
+  for (const path of ARCHIVE_DOCUMENTS) cpSync(join(REPO, path), join(dir, path), { recursive: true });
+  writeFileSync(join(dir, 'quorate'), launcherScript('"$dir/lib/node"', '$dir/lib/quorate.mjs'), { mode: 0o755 });
+}
+
+/** Where `quorate adopt` looks for the image. */
+export function imageFileIn(dir: string): string {
+  return join(dir, 'lib', IMAGE_FILE);
+}

@@ -1,0 +1,189 @@
+/** Runs `adopt` and `revert`, and what the other commands add on a kubeadm node. It words their results. */
+import { dirname, join, resolve } from 'node:path';
+import { messageOf } from '#core/base/thrown.ts';
+import { requireInstalled } from '../../cluster/config-file.ts';
+import type { Configured } from '../../cluster/configure.ts';
+import { isFile } from '../../cluster/files.ts';
+import { shellWord } from '../../cluster/host.ts';
+import { locateCluster } from '../../cluster/identity.ts';
+import { adopt, revert, type Switched, type SwitchRequest } from '../../cluster/kubeadm/adopt.ts';
+import { isAdopted } from '../../cluster/kubeadm/adoption.ts';
+import { runsQuorate } from '../../cluster/kubeadm/checks.ts';
+import { awaitControlPlane } from '../../cluster/kubeadm/control-plane.ts';
+import { isKubeadm, type KubeadmHost } from '../../cluster/kubeadm/host.ts';
+import type { ImageChoice } from '../../cluster/kubeadm/image-step.ts';
+import { IMAGE_FILE, RELEASE_IMAGE } from '../../cluster/kubeadm/images.ts';
+import { KubeadmConfig, patchAdvice } from '../../cluster/kubeadm/kubeadm-config.ts';
+import type { NodeContext } from '../../cluster/kubeadm/member.ts';
+import { preparationSteps } from '../../cluster/kubeadm/prepare.ts';
+import { peerUrlOf } from '../../cluster/machine.ts';
+import { realPathOf } from '../../cluster/program.ts';
+import { briefly, observeQuorum, retry, runSteps, type Context, type Reporter } from '../../cluster/steps.ts';
+import { labelOf } from '../../cluster/view.ts';
+import { isWalOutside, walDirOf } from '../../cluster/wal-directory.ts';
+import { BadArguments, type Args } from '../data/command-parts.ts';
+import { givenSettings, locked, optional, ownConnection, type Outcome } from './context.ts';
+import { maintenanceClient } from './maintenance-client.ts';
+
+/** As in `doctor`: the member is as requested, and something else needs attention. */
+const EXIT_WARNING = 2;
+const FROM_MANIFEST = ['name', 'address', 'port', 'san', 'wal-dir', 'cacert', 'settings'];
+const BACKUP_OPTIONS = ['backup-to', 'backup-key-file'];
+
+export async function runAdopt(base: Context, args: Args): Promise<Outcome> {
+  const context = nodeContext(base, args);
+  const choice = imageChoice(args);
+  if (!context.host.node.hasMember) return prepare(context, args, choice);
+  const backupOption = BACKUP_OPTIONS.find((name) => name in args);
+  if (backupOption !== undefined)
+    throw new BadArguments(`--${backupOption} is for a node that has yet to join: here, use \`quorate configure\``);
+  return switched(context, 'adopt', await ifApplied(context, args, (request) => adopt(context, request, choice)));
+}
+
+export async function runRevert(base: Context, args: Args): Promise<Outcome> {
+  const context = nodeContext(base, args);
+  context.host.node.read();
+  const image = optional(args, 'image');
+  return switched(context, 'revert', await ifApplied(context, args, (request) => revert(context, request, image)));
+}
+
+function nodeContext(context: Context, args: Args): NodeContext {
+  const { host, timeoutMs } = context;
+  if (!isKubeadm(host)) throw new Error('this command needs a kubeadm node');
+  return { ...context, host, maintenance: maintenanceClient(ownConnection(args, host), timeoutMs) };
+}
+
+/** A plan takes no lock, because it writes nothing. */
+function ifApplied<T>(context: Context, args: Args, body: (request: SwitchRequest) => Promise<T>): Promise<T> {
+  const request = { isApplied: args['apply'] === true, allowsDowntime: args['allow-downtime'] === true };
+  return request.isApplied ? locked(context, () => body(request)) : body(request);
+}
+
+function imageChoice(args: Args): ImageChoice {
+  const [image, given] = [optional(args, 'image'), optional(args, 'image-file')];
+  // In an archive, the program is in lib/.
+  const bundled = join(dirname(realPathOf(process.argv[1] ?? '')), IMAGE_FILE);
+  const file = given === undefined ? (image === undefined && isFile(bundled) ? bundled : undefined) : resolve(given);
+  return { image: image ?? RELEASE_IMAGE, isNamed: image !== undefined, file };
+}
+
+function planLines(steps: readonly string[], changes: readonly string[] = []): string[] {
+  return [
+    ...(changes.length === 0 ? [] : ['The manifest would change:', ...changes.map((line) => `  ${line}`)]),
+    '--apply would:',
+    ...steps.map((step, at) => `  ${at + 1}. ${step}`),
+  ];
+}
+
+function switched({ host }: NodeContext, command: 'adopt' | 'revert', result: Switched): Outcome {
+  const { name, image, state, saved, remaining = [], kubeadmConfig } = result;
+  if (state === 'planned') return { lines: planLines(result.steps, result.changes), json: result };
+  const again = `\`quorate ${command} --apply\``;
+  const kept = `kubeadm-config names this image, so \`kubeadm upgrade\` and \`kubeadm join\` keep it.`;
+  const next = {
+    updated: kept,
+    current: kept,
+    waiting: `Next: ${again} on ${remaining.join(', ')}, one at a time. Until then, run no \`kubeadm upgrade\` or \`kubeadm join\`.`,
+    failed: `Run ${again} again once the API serves: until then, kubeadm may undo this.`,
+  }[kubeadmConfig ?? 'failed'];
+  return {
+    lines: [
+      `${name} serves with ${image}.`,
+      ...(saved === undefined ? [] : [`The earlier state is kept in ${saved}. It is not encrypted.`]),
+      next,
+      ...sentence(patchAdvice(host.node)),
+    ],
+    json: result,
+    exitCode: kubeadmConfig === 'failed' ? EXIT_WARNING : 0,
+  };
+}
+
+function prepare(context: NodeContext, args: Args, choice: ImageChoice): Promise<Outcome> {
+  const given = givenSettings(args);
+  return ifApplied(context, args, async ({ isApplied }) => {
+    const steps = preparationSteps(context, choice, given);
+    const json = {
+      image: choice.image,
+      state: isApplied ? 'prepared' : 'planned',
+      steps: steps.map(({ name }) => name),
+    };
+    const intent = 'This node has no member, so it is prepared for `kubeadm join`.';
+    if (!isApplied) return { lines: [intent, ...planLines(json.steps)], json };
+    await runSteps(context, intent, steps);
+    const hasFolder = optional(args, 'backup-to')?.startsWith('file:') === true;
+    const patches = hasFolder ? ` --patches ${shellWord(context.host.node.patchesDir)}` : '';
+    return { lines: [`The node has ${choice.image}. Next: kubeadm join … --control-plane${patches}`], json };
+  });
+}
+
+export function requireAdopted({ node, layout }: KubeadmHost): void {
+  if (!isAdopted(node, requireInstalled(layout))) throw new Error('this node runs etcd: run `quorate adopt` first');
+}
+
+/** For `recover` and `join`. */
+export function checkNodeSetup(host: KubeadmHost, args: Args, report: Reporter): void {
+  const given = [...FROM_MANIFEST, ...BACKUP_OPTIONS, 'store-credentials'].find((name) => name in args);
+  if (given !== undefined)
+    throw new BadArguments(`omit --${given}: on a kubeadm node, the settings are those of the manifest`);
+  requireAdopted(host);
+  const installed = requireInstalled(host.layout);
+  if (peerUrlOf({ ...installed.machine, extraNames: [] }) !== installed.peerUrl)
+    throw new Error(
+      `this command needs TLS, and the peer port right after the client port, unlike ${installed.peerUrl}`,
+    );
+  if (walDirOf(installed) !== '' && !isWalOutside(installed.config))
+    throw new Error("this command needs the pod's --wal-dir at its default place, or outside the data directory");
+  report.say(`To stop the member of a node, run there: ${host.node.stopCommand.map(shellWord).join(' ')}`);
+}
+
+/** After `recover` or `join`. On a kubeadm node, it waits until the components that cached the old history have restarted. */
+export async function withControlPlane(context: Context, outcome: Outcome): Promise<Outcome> {
+  if (!isKubeadm(context.host)) return outcome;
+  context.report.say("Waiting for the node's API server and controllers to restart.");
+  try {
+    await awaitControlPlane(context, context.host.node);
+    return outcome;
+  } catch (error) {
+    context.report.warn(`the member serves, but the control plane needs attention: ${messageOf(error)}`);
+    return { ...outcome, exitCode: EXIT_WARNING };
+  }
+}
+
+/** After `configure`. Once no member differs, it copies the flags in `names` and the backup to kubeadm-config. */
+export async function recordSettings(
+  context: Context & { readonly host: KubeadmHost },
+  names: readonly string[],
+  { state, differing }: Configured,
+): Promise<Outcome> {
+  const { node } = context.host;
+  if (state === 'planned') return { lines: [], json: {} };
+  const outcome = (kubeadmConfig: Switched['kubeadmConfig'], line: string): Outcome => ({
+    lines: [line, ...sentence(patchAdvice(node))],
+    json: { kubeadmConfig },
+    exitCode: kubeadmConfig === 'failed' ? EXIT_WARNING : 0,
+  });
+  const next = 'Next: the same on each remaining node, one at a time';
+  try {
+    const { endpoints, clusterId } = await locateCluster(context);
+    const view = await retry(briefly(context), () => observeQuorum(context.connect(), endpoints, clusterId));
+    const remaining = new Set([
+      ...differing.map(({ name }) => name),
+      ...view.members.filter((each) => !runsQuorate(each)).map(labelOf),
+    ]);
+    if (remaining.size > 0) {
+      const key = node.read().flags['backup-key-file'];
+      const withKey = key === undefined ? '' : `, with a copy of ${key} as --backup-key-file`;
+      return outcome('waiting', `${next}${withKey}. kubeadm-config waits for ${[...remaining].join(', ')}.`);
+    }
+    // The API server may have lost its connection to the member.
+    const isChanged = await retry(context, () => Promise.resolve(new KubeadmConfig(node).useSettings(names).save()));
+    return outcome(isChanged ? 'updated' : 'current', 'kubeadm-config has these settings, so kubeadm keeps them.');
+  } catch (error) {
+    context.report.warn(`kubeadm-config is not updated: ${messageOf(error)}`);
+    return outcome('failed', 'Run this command again once the API serves: until then, kubeadm may undo this.');
+  }
+}
+
+function sentence(text: string | undefined): string[] {
+  return text === undefined ? [] : [`${text}.`];
+}

@@ -1,0 +1,242 @@
+/** `adopt` and `revert`: check the node and its cluster, plan the switch, and update kubeadm-config after the last node. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { messageOf } from '#core/base/thrown.ts';
+import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
+import { DataDirectory } from '#member/bootstrap/directory/data-directory.ts';
+import { warningLines } from '../config-file.ts';
+import { briefly, Refusal, retry, runSteps, type Step } from '../steps.ts';
+import { labelOf } from '../view.ts';
+import { isAdopted, readAdoption, unfinishedSwitch, updateAdoption } from './adoption.ts';
+import type { EtcdRelease, Side, Switch } from './adoption.ts';
+import { checkEtcdVersion, checkHealth, checkPod, runsQuorate } from './checks.ts';
+import { differences, startupProbeOf, withEtcd, withQuorate } from './edits.ts';
+import { imageStep, type ImageChoice } from './image-step.ts';
+import { Images, versionInTag } from './images.ts';
+import { KubeadmConfig } from './kubeadm-config.ts';
+import { Manifest } from './manifest.ts';
+import { NodeMember, type NodeContext, type Observation } from './member.ts';
+import { checkManifest } from './settings.ts';
+import { Switcher } from './switch.ts';
+
+export interface SwitchRequest {
+  readonly isApplied: boolean;
+  readonly allowsDowntime: boolean;
+}
+
+export interface Switched {
+  readonly name: string;
+  readonly image: string;
+  /** `unchanged`: the node ran that image before. */
+  readonly state: 'planned' | 'switched' | 'unchanged';
+  readonly changes: readonly string[];
+  readonly steps: readonly string[];
+  /** The folder with the snapshot and the former manifest. */
+  readonly saved?: string | undefined;
+  /** The members that still run something else, or do not respond. */
+  readonly remaining?: readonly string[] | undefined;
+  /** `waiting`: for the remaining members. */
+  readonly kubeadmConfig?: 'updated' | 'current' | 'waiting' | 'failed' | undefined;
+}
+
+interface Plan {
+  readonly command: Switch['command'];
+  readonly image: string;
+  readonly changes: readonly string[];
+  readonly steps: readonly Step[];
+  /** undefined if the pod stays as it is. */
+  readonly switcher?: Switcher;
+}
+
+export async function adopt(context: NodeContext, request: SwitchRequest, choice: ImageChoice): Promise<Switched> {
+  const member = new NodeMember(context);
+  const plan = resumption(member, 'adopt', choice.isNamed ? choice.image : undefined);
+  return execute(member, plan ?? (await planAdoption(member, request, choice)), request);
+}
+
+/** `image` replaces the etcd image that the node ran before. */
+export async function revert(context: NodeContext, request: SwitchRequest, image?: string): Promise<Switched> {
+  const member = new NodeMember(context);
+  return execute(member, resumption(member, 'revert', image) ?? (await planReversion(member, request, image)), request);
+}
+
+function resumption(member: NodeMember, command: Switch['command'], wanted: string | undefined): Plan | undefined {
+  const { node } = member.context.host;
+  const unfinished = unfinishedSwitch(node);
+  const image = unfinished && new Manifest(unfinished.to.manifest).image;
+  if (unfinished?.command === command && image !== undefined && (wanted ?? image) === image) {
+    const switcher = new Switcher(member, unfinished);
+    member.context.report.say(`An earlier \`quorate ${command}\` was interrupted.`);
+    return { command, image, changes: [], steps: switcher.steps(), switcher };
+  }
+  if (!node.isStopped) return undefined;
+  // A member that was declared gone in a recovery must not start again.
+  throw new Refusal(
+    unfinished === undefined
+      ? `the member is stopped: move ${node.manifestFile} to etcd.yaml, or run \`quorate join\` after a recovery`
+      : `an interrupted command has stopped the member: first run \`quorate ${unfinished.command} --apply\`, without --image`,
+  );
+}
+
+async function planAdoption(member: NodeMember, request: SwitchRequest, choice: ImageChoice): Promise<Plan> {
+  const { context, installed, name } = member;
+  const { node, log, logHint } = context.host;
+  const manifest = node.read();
+  const observation = await member.identify();
+  const { view, self } = observation;
+  const isQuorate = self?.state === undefined ? isAdopted(node, installed) : runsQuorate(self);
+  const install = imageStep(context, choice, isQuorate ? undefined : manifest.image);
+  const base = { command: 'adopt', image: choice.image } as const;
+  if (self?.state?.isServing !== true && (!isQuorate || manifest.image === choice.image))
+    throw new Refusal(`${name} does not serve (${self?.problem ?? 'no member responds'}): ${logHint}`);
+  if (manifest.image === choice.image) {
+    if (!isQuorate) throw new Refusal(`${choice.image} is the etcd that the node runs: give quorate's image`);
+    return { ...base, changes: [], steps: [install] };
+  }
+  if (!log.exists) throw new Refusal(`${node.podLogsDir} has no log of the pod, by which this command follows it`);
+  const etcdVersion = isQuorate ? undefined : self?.state?.etcdVersion;
+  for (const each of view?.members ?? []) {
+    if (each.state === undefined || runsQuorate(each)) continue;
+    const remedy = 'first upgrade all members to';
+    checkEtcdVersion(labelOf(each), each.state.etcdVersion, view?.members.length !== 1, remedy);
+  }
+  passed(member, `${name} runs ${self?.state?.release ?? 'quorate, and is down'}`);
+  for (const line of warningLines(checkManifest(manifest)))
+    if (!line.startsWith('deprecated flag')) context.report.warn(line);
+  passed(member, "quorate accepts the pod's flags");
+  passed(member, checkPod(manifest));
+  if (view?.hasQuorum === true) {
+    passed(member, checkHealth(view, isQuorate ? self : undefined));
+    passed(member, (await member.compareHashes()).text);
+  }
+  const from = { manifest: manifest.text, etcdVersion };
+  const to = { manifest: withQuorate(manifest.text, choice.image) };
+  const remember = async (): Promise<void> => {
+    await install.run();
+    const etcd = etcdVersion && { etcd: { image: manifest.image, version: etcdVersion } };
+    const isFirst = etcdVersion !== undefined || readAdoption(node).startupProbe === undefined;
+    updateAdoption(node, { image: choice.image, ...etcd, ...(isFirst && { startupProbe: startupProbeOf(manifest) }) });
+  };
+  return planSwitch(member, { ...base, from, to, first: { ...install, run: remember } }, observation, request);
+}
+
+async function planReversion(member: NodeMember, request: SwitchRequest, image: string | undefined): Promise<Plan> {
+  const { context, installed, name } = member;
+  const { node, logHint } = context.host;
+  const manifest = node.read();
+  const observation = await member.identify();
+  const { view, self } = observation;
+  if (self?.state === undefined ? !isAdopted(node, installed) : !runsQuorate(self)) {
+    if (self?.state?.isServing !== true) throw new Refusal(`${name} is on etcd, and does not serve: ${logHint}`);
+    if ((image ?? manifest.image) !== manifest.image)
+      throw new Refusal(`${name} runs etcd already: change its image with kubeadm`);
+    return { command: 'revert', image: manifest.image, changes: [], steps: [] };
+  }
+  const etcd = chooseEtcd(member, image);
+  checkEtcdVersion(etcd.image, etcd.version, !isSole(member, observation), 'give the --image of etcd');
+  if (manifest.userId !== 0) checkPod(manifest);
+  const images = new Images(node);
+  const isHere = images.has(etcd.image);
+  passed(member, `etcd ${etcd.version} is new enough${isHere ? ', and its image is on this node' : ''}`);
+  if (view?.members.some(({ state }) => state?.alarms?.includes('CORRUPT')) === true)
+    throw new Refusal('the cluster has the alarm CORRUPT: see `quorate doctor`');
+  if (manifest.flags['backup-to'])
+    context.report.warn('etcd writes no continuous backup, so it ends when an etcd member leads: schedule snapshots');
+  const from = { manifest: manifest.text };
+  const to = { manifest: withEtcd(manifest.text, etcd, readAdoption(node).startupProbe), etcdVersion: etcd.version };
+  const first = isHere ? undefined : { name: `Pull ${etcd.image}`, run: () => images.pull(etcd.image) };
+  return planSwitch(member, { command: 'revert', image: etcd.image, from, to, first }, observation, request);
+}
+
+function chooseEtcd({ context }: NodeMember, image: string | undefined): EtcdRelease {
+  const { node } = context.host;
+  let known = readAdoption(node).etcd;
+  if (known === undefined && image === undefined) {
+    try {
+      known = new KubeadmConfig(node).formerEtcd;
+    } catch (error) {
+      context.report.warn(messageOf(error));
+    }
+  }
+  if (known !== undefined && (image ?? known.image) === known.image) return known;
+  if (image === undefined)
+    throw new Refusal(
+      'it is unknown which etcd this node should run: give --image, as `kubeadm config images list` names it',
+    );
+  const version = versionInTag(image);
+  if (version === undefined) throw new Refusal("--image needs a tag with etcd's version, such as 3.6.14-0");
+  return { image, version };
+}
+
+/** Without a quorum, only the data shows it. quorate records its peers there, and a sole member has none. */
+function isSole({ installed }: NodeMember, { view }: Observation): boolean {
+  if (view !== undefined) return view.members.length === 1;
+  const directory = new DataDirectory(new NodeFileSystem(), installed.config);
+  if (!existsSync(join(directory.memberDir, 'snap')))
+    throw new Refusal(`${directory.dataDir} holds no data: see \`quorate recover\` and \`quorate join\``);
+  return (directory.read('peers')?.members.length ?? 1) === 1;
+}
+
+async function planSwitch(
+  member: NodeMember,
+  { from, to, first, ...base }: Pick<Plan, 'command' | 'image'> & { from: Side; to: Side; first: Step | undefined },
+  observation: Observation,
+  { allowsDowntime, isApplied }: SwitchRequest,
+): Promise<Plan> {
+  const { context } = member;
+  passed(member, member.checkSpace(observation));
+  const canStop = async (): Promise<string> => member.checkCanStop(await member.observe(), allowsDowntime);
+  try {
+    passed(member, await retry(briefly(context), canStop));
+  } catch (error) {
+    if (isApplied) throw error;
+    context.report.warn(`before --apply: ${messageOf(error)}`);
+  }
+  const planned = { command: base.command, from, to, isSole: isSole(member, observation), saved: '', hadApi: false };
+  const switcher = new Switcher(member, planned);
+  return {
+    ...base,
+    changes: differences(new Manifest(from.manifest), new Manifest(to.manifest)),
+    steps: [...(first === undefined ? [] : [first]), ...switcher.preparation(allowsDowntime), ...switcher.steps()],
+    switcher,
+  };
+}
+
+function passed({ context }: NodeMember, finding: string): void {
+  context.report.say(`ok    ${finding}`);
+}
+
+async function execute(member: NodeMember, plan: Plan, { isApplied }: SwitchRequest): Promise<Switched> {
+  const { context, name } = member;
+  const { image, changes, switcher } = plan;
+  let recorded: Pick<Switched, 'remaining' | 'kubeadmConfig'> = {};
+  const record = async (): Promise<void> => void (recorded = await updateKubeadmConfig(member, plan.command));
+  const steps = [...plan.steps, { name: 'Update kubeadm-config, if this is the last node', run: record }];
+  const result = { name, image, changes, steps: steps.map((step) => step.name) };
+  if (!isApplied) return { ...result, state: 'planned' };
+  await runSteps(context, switcher ? `Switching ${name} to ${image}.` : `${name} runs ${image} already.`, steps);
+  return { ...result, ...recorded, state: switcher ? 'switched' : 'unchanged', saved: switcher?.saved };
+}
+
+async function updateKubeadmConfig(
+  member: NodeMember,
+  command: Switch['command'],
+): Promise<Pick<Switched, 'remaining' | 'kubeadmConfig'>> {
+  const { context } = member;
+  try {
+    return await retry(briefly(context), async () => {
+      const { view, self } = await member.observe();
+      if (view === undefined || self?.state === undefined) throw new Error('the member does not respond');
+      const isDone = (release: string): boolean =>
+        command === 'adopt' ? release === self.state?.release : release.startsWith('etcd') && !release.endsWith('API');
+      const remaining = view.members.filter(({ state }) => !isDone(state?.release ?? '')).map(labelOf);
+      if (remaining.length > 0) return { remaining, kubeadmConfig: 'waiting' };
+      const config = new KubeadmConfig(context.host.node);
+      const isChanged = (command === 'adopt' ? config.useQuorate() : config.useEtcd()).save();
+      return { remaining, kubeadmConfig: isChanged ? 'updated' : 'current' };
+    });
+  } catch (error) {
+    context.report.warn(`kubeadm-config is not updated: ${messageOf(error)}`);
+    return { kubeadmConfig: 'failed' };
+  }
+}

@@ -1,0 +1,89 @@
+/** What `adopt` and `revert` could not observe in a later run. Each fact is written before its action. */
+import { join } from 'node:path';
+import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
+import { DataDirectory } from '#member/bootstrap/directory/data-directory.ts';
+import { findOwnDatabase } from '#member/migrate/own-database.ts';
+import type { MemberHash } from '../../doctor/facts.ts';
+import type { Installed } from '../config-file.ts';
+import { readText, SECRET, writeFile } from '../files.ts';
+import type { NodeFiles } from './node-files.ts';
+
+export interface EtcdRelease {
+  readonly image: string;
+  readonly version: string;
+}
+
+/** What the pod runs before or after a switch. */
+export interface Side {
+  readonly manifest: string;
+  /** undefined for quorate. */
+  readonly etcdVersion?: string | undefined;
+}
+
+export interface Switch {
+  readonly command: 'adopt' | 'revert';
+  readonly from: Side;
+  readonly to: Side;
+  /** The cluster has no other member. */
+  readonly isSole: boolean;
+  /** The folder with the snapshot and the manifest. */
+  readonly saved: string;
+  /** Of this member, just before the switch. */
+  readonly hash?: MemberHash | undefined;
+  /** The node's API server was ready before the switch. */
+  readonly hadApi: boolean;
+  /** Why the node is returning to `from`. */
+  readonly failure?: string | undefined;
+}
+
+export interface Adoption {
+  /** What the node ran before quorate. */
+  readonly etcd?: EtcdRelease | undefined;
+  /** The startup probe before `adopt` extended it. */
+  readonly startupProbe?: { readonly failureThreshold?: number | undefined } | 'none' | undefined;
+  /** The image of quorate that was last installed. */
+  readonly image?: string | undefined;
+  readonly unfinished?: Switch | undefined;
+}
+
+export function readAdoption(node: NodeFiles): Adoption {
+  const path = pathOf(node);
+  try {
+    return JSON.parse(readText(path) ?? '{}') as Adoption;
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    throw new Error(`${path} is damaged: move it away`, { cause: error });
+  }
+}
+
+export function updateAdoption(node: NodeFiles, change: Adoption): void {
+  writeFile(pathOf(node), `${JSON.stringify({ ...readAdoption(node), ...change }, undefined, 2)}\n`, SECRET);
+}
+
+/** The switch that has changed this node, unless kubeadm or the operator has replaced the manifest since. */
+export function unfinishedSwitch(node: NodeFiles): Switch | undefined {
+  const { unfinished } = readAdoption(node);
+  if (unfinished === undefined || !node.hasMember) return undefined;
+  const { text } = node.read();
+  const hasBegun = node.isStopped || unfinished.failure !== undefined;
+  return text === unfinished.to.manifest || (text === unfinished.from.manifest && hasBegun) ? unfinished : undefined;
+}
+
+/** From the moment that this is true, quorate may have voted or acknowledged an entry. */
+export function hasQuorateData({ config }: Installed): boolean {
+  const { files, databaseDir } = new DataDirectory(new NodeFileSystem(), config);
+  return findOwnDatabase(files, databaseDir) !== undefined;
+}
+
+/** For a member that cannot be asked. */
+export function isAdopted(node: NodeFiles, installed: Installed): boolean {
+  return hasQuorateData(installed) || isQuorateImage(node, node.read().image);
+}
+
+export function isQuorateImage(node: NodeFiles, image: string): boolean {
+  return image.includes('quorate') || image === readAdoption(node).image;
+}
+
+function pathOf(node: NodeFiles): string {
+  return join(node.stateDir, 'adoption.json');
+}

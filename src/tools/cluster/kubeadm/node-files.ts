@@ -1,0 +1,112 @@
+/** Where a kubeadm node keeps its files. `dir` is /etc/kubernetes, and the folders in /var lie beside its `etc`. */
+import { accessSync, constants, existsSync, rmSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { readText, rename, SECRET, writeFile } from '../files.ts';
+import { Manifest } from './manifest.ts';
+
+export class NodeFiles {
+  readonly dir: string;
+  /** The commands' records, and the patches for kubeadm. */
+  readonly stateDir: string;
+  readonly patchesDir: string;
+  readonly #running: string;
+  /** The kubelet ignores names that begin with a dot, and `kubeadm reset` clears the folder. */
+  readonly #stopped: string;
+
+  constructor(dir: string) {
+    this.dir = dir;
+    this.stateDir = join(dir, 'quorate');
+    this.patchesDir = join(this.stateDir, 'patches');
+    this.#running = this.manifestOf('etcd');
+    this.#stopped = join(dir, 'manifests/.etcd.yaml');
+  }
+
+  manifestOf(component: string): string {
+    return join(this.dir, 'manifests', `${component}.yaml`);
+  }
+
+  /** The member's manifest, wherever it is now. */
+  get manifestFile(): string {
+    return this.isStopped ? this.#stopped : this.#running;
+  }
+
+  get hasMember(): boolean {
+    return existsSync(this.manifestFile);
+  }
+
+  /** Only root can read kubeadm's manifests. */
+  get isReadable(): boolean {
+    try {
+      accessSync(this.manifestFile, constants.R_OK);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  get isStopped(): boolean {
+    return !existsSync(this.#running) && existsSync(this.#stopped);
+  }
+
+  /** The words that stop the member by hand, and keep it known to the commands. */
+  get stopCommand(): string[] {
+    return ['mv', this.#running, this.#stopped];
+  }
+
+  get savesDir(): string {
+    return this.#inVar('backups/quorate');
+  }
+
+  get podLogsDir(): string {
+    return this.#kubeletSetting(/^podLogsDir: *"?([^"\s]+)/m) ?? this.#inVar('log/pods');
+  }
+
+  /** The socket of the kubelet's container runtime. undefined: containerd's default. */
+  get runtimeSocket(): string | undefined {
+    return this.#kubeletSetting(/(?:container-runtime-endpoint=|containerRuntimeEndpoint: *"?)unix:\/\/([^"\s]+)/);
+  }
+
+  read(): Manifest {
+    const text = readText(this.manifestFile);
+    if (text !== undefined) return new Manifest(text);
+    throw new Error(`there is no ${this.#running}: run this command as root on a control-plane node of kubeadm`);
+  }
+
+  /** A stopped member stays stopped. */
+  write(text: string): void {
+    if (readText(this.manifestFile) !== text) writeManifest(this.manifestFile, text);
+  }
+
+  stop(): void {
+    if (existsSync(this.#running)) rename(this.#running, this.#stopped);
+  }
+
+  start(): void {
+    if (!this.isStopped) return;
+    // The file's time tells the new pod's logs from earlier ones.
+    writeManifest(this.#stopped, this.read().text);
+    rename(this.#stopped, this.#running);
+  }
+
+  #inVar(path: string): string {
+    return resolve(this.dir, '../../var', path);
+  }
+
+  /** In the kubelet's order of precedence. */
+  #kubeletSetting(pattern: RegExp): string | undefined {
+    return ['kubeadm-flags.env', 'instance-config.yaml', 'config.yaml']
+      .map((name) => pattern.exec(readText(this.#inVar(`lib/kubelet/${name}`)) ?? '')?.[1])
+      .find((value) => value !== undefined);
+  }
+}
+
+/** The kubelet would run a temporary file of any other name as a pod. */
+export function writeManifest(path: string, text: string): void {
+  const temporary = join(dirname(path), `.${basename(path)}.new`);
+  try {
+    writeFile(temporary, text, SECRET);
+    rename(temporary, path);
+  } finally {
+    rmSync(temporary, { force: true });
+  }
+}

@@ -1,0 +1,124 @@
+/** A stand-in for the kubelet: it runs the program of etcd's static pod as a process, and keeps the pods' log files. */
+import { spawn, type ChildProcess } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { appendFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parse } from 'yaml';
+
+const POLL_MS = 100;
+const BACKOFF_MS = 500;
+
+export interface Image {
+  readonly file: string;
+  readonly args: readonly string[];
+  /** Follow the manifest's flags. */
+  readonly flags?: readonly string[];
+  /** The process is killed when it logs this. */
+  readonly diesAt?: string;
+}
+
+interface Container {
+  readonly name: string;
+  readonly image: string;
+  readonly command: readonly string[];
+  readonly env?: readonly { readonly name: string; readonly value: string }[];
+}
+
+interface Pod {
+  readonly uid: string;
+  readonly container: Container;
+}
+
+export class Kubelet {
+  /** While false, it neither starts nor stops anything. */
+  isRunning = true;
+  /** The number of starts of each container. */
+  readonly starts = new Map<string, number>();
+  /** Manifests that named a pod twice, or could not be read. */
+  readonly faults: string[] = [];
+  log = '';
+  readonly #root: string;
+  readonly #imageOf: (name: string) => Image | undefined;
+  readonly #uids = new Map<string, string>();
+  readonly #loop: Promise<void>;
+  #member: ChildProcess | undefined;
+  #isEnded = false;
+
+  constructor(root: string, imageOf: (name: string) => Image | undefined) {
+    this.#root = root;
+    this.#imageOf = imageOf;
+    this.#loop = this.#run();
+  }
+
+  async end(): Promise<void> {
+    this.#isEnded = true;
+    await this.#loop;
+    await this.stopMember('SIGKILL');
+  }
+
+  async stopMember(signal: NodeJS.Signals): Promise<void> {
+    const member = this.#member;
+    if (member?.kill(signal) === true) await once(member, 'exit');
+  }
+
+  async #run(): Promise<void> {
+    for (; !this.#isEnded; await sleep(POLL_MS)) {
+      if (!this.isRunning) continue;
+      const pods = this.#pods();
+      for (const [name, pod] of pods) if (name !== 'etcd' && this.#uids.get(name) !== pod.uid) this.#logOf(pod);
+      const pod = pods.get('etcd');
+      if (this.#member !== undefined && pod?.uid !== this.#uids.get('etcd')) await this.stopMember('SIGTERM');
+      else if (this.#member === undefined && pod !== undefined) {
+        if (pod.uid === this.#uids.get('etcd')) await sleep(BACKOFF_MS);
+        if (this.#pods().get('etcd')?.uid === pod.uid) this.#start(pod);
+      }
+    }
+  }
+
+  #pods(): Map<string, Pod> {
+    const dir = join(this.#root, 'etc/kubernetes/manifests');
+    const pods = new Map<string, Pod>();
+    for (const file of readdirSync(dir).filter((name) => !name.startsWith('.'))) {
+      try {
+        const pod = parse(readFileSync(join(dir, file), 'utf8')) as { spec: { containers: [Container] } };
+        const [container] = pod.spec.containers;
+        if (pods.has(container.name)) this.faults.push(`${file} repeats ${container.name}`);
+        pods.set(container.name, { container, uid: createHash('md5').update(JSON.stringify(pod)).digest('hex') });
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'ENOENT') this.faults.push(`${file}: ${String(error)}`);
+      }
+    }
+    return pods;
+  }
+
+  /** Records a start, and returns the path of its log. */
+  #logOf({ uid, container: { name } }: Pod): string {
+    const dir = join(this.#root, `var/log/pods/kube-system_${name}-node_${uid}`, name);
+    mkdirSync(dir, { recursive: true });
+    const path = join(dir, `${readdirSync(dir).length}.log`);
+    writeFileSync(path, '');
+    this.#uids.set(name, uid);
+    this.starts.set(name, (this.starts.get(name) ?? 0) + 1);
+    return path;
+  }
+
+  #start(pod: Pod): void {
+    const { command, env = [], image: name } = pod.container;
+    const image = this.#imageOf(name);
+    if (image === undefined) return;
+    const path = this.#logOf(pod);
+    const variables = { ...process.env, ...Object.fromEntries(env.map(({ name: key, value }) => [key, value])) };
+    const words = [...image.args, ...command.slice(1), ...(image.flags ?? [])];
+    const member = spawn(image.file, words, { env: variables, stdio: ['ignore', 'ignore', 'pipe'] });
+    this.#member = member;
+    member.once('exit', () => (this.#member = undefined));
+    createInterface(member.stderr).on('line', (line) => {
+      this.log = `${this.log.slice(-4000)}${line}\n`;
+      if (!this.#isEnded) appendFileSync(path, `${new Date().toISOString()} stderr F ${line}\n`);
+      if (image.diesAt !== undefined && line.includes(image.diesAt)) member.kill('SIGKILL');
+    });
+  }
+}

@@ -1,0 +1,101 @@
+/** `adopt` and `revert` on a cluster of one node, with a real etcd. */
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { RELEASE_IMAGE, splitImage } from '#tools/cluster/kubeadm/images.ts';
+import { ETCD, lacks, LINUX } from '../../support/needs.ts';
+import { quorateCommand } from '../../support/quorate-process.ts';
+import { etcdIsAtLeast } from '../../support/real-etcd.ts';
+import { ETCD_IMAGE, startCluster } from './stand-in-node.ts';
+
+const APPLY = ['--apply', '--allow-downtime'];
+const OTHER_IMAGE = 'registry.example/other/etcd:3.7.4-0';
+
+describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 900_000 }, () => {
+  test('adopt, a backup and revert keep every write and the manifest, although they are killed', async () => {
+    const { nodes, writer, work, recorded } = await startCluster(1);
+    const [cp1] = nodes;
+    const original = cp1.manifest;
+    expect(await cp1.run(...cp1.adopt)).toContain(`image: ${ETCD_IMAGE} -> ${RELEASE_IMAGE}`);
+    expect(existsSync(cp1.path('etc/kubernetes/quorate'))).toBe(false);
+    expect(await cp1.refused(...cp1.adopt, '--apply')).toContain('add --allow-downtime');
+    expect(cp1.manifest).toBe(original);
+
+    expect(await cp1.interrupted(0, ...cp1.adopt, ...APPLY)).toContain(`cp1 serves with ${RELEASE_IMAGE}`);
+    expect(cp1.manifest).toBe(original.replace(ETCD_IMAGE, RELEASE_IMAGE).replace('Threshold: 24', 'Threshold: 8640'));
+    expect(cp1.read('bin/images.pinned').split('\n')).toEqual(expect.arrayContaining([ETCD_IMAGE, RELEASE_IMAGE]));
+    const [saved = ''] = readdirSync(cp1.path('var/backups/quorate')).toReversed();
+    expect(readdirSync(cp1.path(`var/backups/quorate/${saved}`))).toEqual(['etcd.yaml', 'snapshot.db']);
+    expect(recorded()).toMatchObject({ ...splitImage(RELEASE_IMAGE) });
+    await writer.expectNoLoss();
+
+    const url = `file://${join(work, 'backup')}`;
+    expect(await cp1.run('configure', '--backup-to', url, '--allow-downtime')).toContain('give --patches');
+    expect(recorded()['extraArgs']).toContainEqual({ name: 'backup-to', value: url });
+    expect((await cp1.attempt(['doctor'])).out).toMatch(/note +kubeadm +kubeadm does not remember the mount/);
+    expect(await cp1.refused('certs', 'renew')).toContain('use `kubeadm certs`');
+
+    writeFileSync(join(work, 'api-is-down'), '');
+    expect(await cp1.interrupted(2, 'revert', ...APPLY)).toContain('kubeadm-config is not updated');
+    expect(cp1.manifest).toBe(original);
+    await writer.expectNoLoss();
+    rmSync(join(work, 'api-is-down'));
+    expect(JSON.parse((await cp1.attempt(['revert', '--apply', '-w', 'json'])).out)).toMatchObject({
+      state: 'unchanged',
+      kubeadmConfig: 'updated',
+    });
+    expect(recorded()).toEqual({ dataDir: '/var/lib/etcd' });
+  });
+
+  test('an image that cannot start leaves the node on etcd, also after the cluster version has risen', async () => {
+    const { nodes, writer } = await startCluster(1);
+    const [cp1] = nodes;
+    const original = cp1.manifest;
+    cp1.images.set(OTHER_IMAGE, { file: 'sh', args: ['-c', 'echo exec format error >&2; exit 1'] });
+    const broken = await cp1.refused('adopt', '--image', OTHER_IMAGE, ...APPLY);
+    expect(broken).toMatch(/exits at each start: exec format error.*cp1 is back on etcd/);
+    expect(cp1.manifest).toBe(original);
+    await writer.expectNoLoss();
+
+    // It converts the data and commits entries, but no client reaches it.
+    const flags = [`--listen-client-urls=https://127.0.0.1:${cp1.port + 4}`];
+    cp1.images.set(OTHER_IMAGE, { ...quorateCommand(), flags, diesAt: 'ready to serve client requests' });
+    const failed = await cp1.interrupted(1, 'adopt', '--image', OTHER_IMAGE, ...APPLY);
+    expect(failed).toContain('cp1 is back on etcd');
+    expect(existsSync(cp1.path('var/lib/etcd/etcd-original'))).toBe(true);
+    expect(cp1.manifest).toBe(original);
+    await writer.expectNoLoss();
+  });
+
+  test('revert works while the member cannot start, and keeps the writes that quorate acknowledged', async () => {
+    const { nodes, writer } = await startCluster(1);
+    const [cp1] = nodes;
+    expect(await cp1.run(...cp1.adopt, ...APPLY)).toMatch(/hash \d+ at revision \d+, as before/);
+    await writer.expectNoLoss();
+    cp1.images.delete(RELEASE_IMAGE);
+    await cp1.kubelet.stopMember('SIGKILL');
+    const output = await cp1.run('revert', ...APPLY);
+    expect(output.includes('offline')).toBe(!etcdIsAtLeast('3.7'));
+    const [saved] = readdirSync(cp1.path('var/backups/quorate')).filter((name) => name.startsWith('before-revert'));
+    expect(existsSync(cp1.path(`var/backups/quorate/${saved}/data/member/wal`))).toBe(true);
+    await writer.expectNoLoss();
+  });
+
+  test('nothing changes while the kubelet is down, and an etcd that cannot start leaves the node on quorate', async () => {
+    const { nodes, writer } = await startCluster(1);
+    const [cp1] = nodes;
+    const original = cp1.manifest;
+    cp1.kubelet.isRunning = false;
+    expect(await cp1.refused(...cp1.adopt, ...APPLY, '--timeout', '10s')).toContain(
+      'has not started the new container',
+    );
+    expect(cp1.manifest).toBe(original);
+    cp1.kubelet.isRunning = true;
+    await cp1.run(...cp1.adopt, ...APPLY);
+    const adopted = cp1.manifest;
+    cp1.images.set(ETCD_IMAGE, { file: 'false', args: [] });
+    expect(await cp1.refused('revert', ...APPLY)).toContain('back on its former manifest');
+    expect(cp1.manifest).toBe(adopted);
+    await writer.expectNoLoss();
+  });
+});

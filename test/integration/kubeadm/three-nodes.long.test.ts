@@ -1,0 +1,78 @@
+/** The life of a kubeadm cluster of three nodes, from a real etcd to quorate and back. */
+import { readdirSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { RELEASE_IMAGE, splitImage } from '#tools/cluster/kubeadm/images.ts';
+import { neededUpgrade } from '#tools/doctor/environment.ts';
+import { ETCD, lacks, LINUX, need, optional } from '../../support/needs.ts';
+import { ETCD_VERSION, startCluster } from './stand-in-node.ts';
+
+const isTooOld = neededUpgrade(ETCD_VERSION) !== undefined;
+
+test.skipIf(lacks(ETCD, LINUX, optional(need('an etcd that is too old for a mixed cluster', () => isTooOld))))(
+  'adopt refuses an etcd that is too old to share a cluster',
+  { timeout: 300_000 },
+  async () => {
+    const [cp1] = (await startCluster(3)).nodes;
+    const original = cp1.manifest;
+    expect(await cp1.refused(...cp1.adopt, '--apply')).toContain(
+      `upgrade all members to ${neededUpgrade(ETCD_VERSION)}`,
+    );
+    expect(cp1.manifest).toBe(original);
+  },
+);
+
+test.skipIf(lacks(ETCD, LINUX, optional(need('an etcd in ETCD_BIN_DIR for a mixed cluster', () => !isTooOld))))(
+  'three nodes adopt quorate, get a backup, recover from the loss of two, and revert',
+  { timeout: 1_800_000 },
+  async () => {
+    const { nodes, writer, work, recorded } = await startCluster(3);
+    const [cp1, cp2, cp3] = nodes;
+    expect(await cp1.interrupted(0, ...cp1.adopt, '--apply')).toContain('`quorate adopt --apply` on cp2, cp3');
+    expect((await cp1.attempt(['doctor'])).out).toMatch(/WARNING +kubeadm +only some nodes run quorate/);
+    expect(await cp2.refused('configure', '--set', 'enable-ui=true')).toContain('run `quorate adopt` first');
+    await cp2.run(...cp2.adopt, '--apply');
+    expect(recorded()).not.toHaveProperty('imageTag');
+    await cp3.run(...cp3.adopt, '--apply');
+    expect(recorded()).toMatchObject({ ...splitImage(RELEASE_IMAGE) });
+    expect((await cp2.run('members')).match(/ ok +quorate /g)).toHaveLength(3);
+    await cp2.run('can-stop', '--wait');
+    await cp2.run('usage');
+
+    const url = `file://${join(work, 'backup')}`;
+    const key = cp1.path('etc/kubernetes/pki/etcd/backup.key');
+    await cp1.run('configure', '--backup-to', url);
+    expect(await cp2.refused('configure', '--backup-to', url)).toContain('--backup-key-file');
+    await cp2.run('configure', '--backup-to', url, '--backup-key-file', key);
+    expect(recorded()).not.toHaveProperty('extraArgs');
+    await cp3.run('configure', '--backup-to', url, '--backup-key-file', key);
+    expect(recorded()['extraArgs']).toContainEqual({ name: 'backup-to', value: url });
+    await cp2.run('drill', url, '--key-file', key, '--wait', '1m');
+    await writer.expectNoLoss();
+
+    for (const node of [cp2, cp3]) {
+      renameSync(node.path('etc/kubernetes/manifests/etcd.yaml'), node.path('etc/kubernetes/manifests/.etcd.yaml'));
+      await node.kubelet.stopMember('SIGKILL');
+    }
+    rmSync(cp2.path('var/lib/etcd/member'), { recursive: true });
+    expect(await cp3.refused('revert', '--apply', '--allow-downtime')).toContain('the member is stopped');
+    const last = writer.revision;
+    const recovered = await cp1.interrupted(0, 'recover', '--apply', '--gone', 'cp2,cp3');
+    writer.forgive(Number(/up to revision (\d+)/.exec(recovered)?.[1]), last);
+    await writer.expectNoLoss();
+    await cp2.interrupted(0, 'join');
+    await cp3.run('join');
+    expect(readdirSync(cp3.path('var/lib/etcd')).join()).toContain('data.before-');
+    for (const { kubelet } of nodes)
+      for (const name of ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'])
+        expect(kubelet.starts.get(name)).toBeGreaterThan(1);
+    await writer.expectNoLoss();
+
+    expect(await cp1.interrupted(0, 'revert', '--apply')).toContain('`quorate revert --apply` on cp2, cp3');
+    expect(await cp2.run('revert', '--apply')).toContain('etcd writes no continuous backup');
+    await cp3.run('revert', '--apply');
+    expect((await cp1.run('members')).match(/ ok +etcd /g)).toHaveLength(3);
+    expect(recorded()).toEqual({ dataDir: '/var/lib/etcd' });
+    await writer.expectNoLoss();
+  },
+);

@@ -1,0 +1,179 @@
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { unfinishedSwitch, updateAdoption } from '#tools/cluster/kubeadm/adoption.ts';
+import { checkEtcdVersion, checkHashes, checkPod } from '#tools/cluster/kubeadm/checks.ts';
+import { startupProbeOf, withEtcd, withQuorate } from '#tools/cluster/kubeadm/edits.ts';
+import { RELEASE_IMAGE, splitImage, versionInTag } from '#tools/cluster/kubeadm/images.ts';
+import { Manifest } from '#tools/cluster/kubeadm/manifest.ts';
+import { NodeFiles } from '#tools/cluster/kubeadm/node-files.ts';
+import { checkManifest, kubeadmLayout } from '#tools/cluster/kubeadm/settings.ts';
+import { Refusal } from '#tools/cluster/steps.ts';
+
+const ETCD = { image: 'registry.example/etcd:3.6.14-0', version: '3.6.14' };
+const TEXT = `# Managed by the platform team.
+kind: Pod
+metadata:
+  annotations:
+    owner: "no"
+spec:
+  containers:
+  - image: sidecar
+    name: exporter
+  - command:
+    - etcd
+    - --data-dir=/var/lib/etcd
+    - --feature-gates=InitialCorruptCheck=true
+    - --snapshot-count # In two words.
+    - "5000"
+    - --watch-progress-notify-interval=5s
+    args:
+    - --name=$(NODE)
+    env:
+    - name: NODE
+      value: cp1
+    - name: ETCD_LOG_LEVEL
+      value: warn
+    image: ${ETCD.image} # Pinned.
+    livenessProbe:
+      httpGet:
+        path: /livez
+    name: etcd
+    volumeMounts:
+    - mountPath: /var/lib/etcd
+      name: etcd-data
+  volumes:
+  - hostPath:
+      path: /var/lib/etcd
+    name: etcd-data
+`;
+
+function nodeWith(text: string): NodeFiles {
+  const root = mkdtempSync(join(tmpdir(), 'quorate-node-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const node = new NodeFiles(join(root, 'etc/kubernetes'));
+  mkdirSync(join(node.dir, 'manifests'), { recursive: true });
+  writeFileSync(node.manifestFile, text);
+  return node;
+}
+
+describe('a manifest', () => {
+  test('has flags in every form that the kubelet and the server accept', () => {
+    const manifest = new Manifest(TEXT);
+    expect(manifest.flags).toMatchObject({ name: 'cp1', 'snapshot-count': '5000', 'log-level': 'warn' });
+    expect(checkManifest(manifest).config).toMatchObject({ name: 'cp1', snapshotCount: 5000 });
+  });
+
+  test('gets a flag in place of its earlier forms, and a value stays text', () => {
+    const value = "$(NODE) $$ ': #\n- x";
+    const edited = new Manifest(TEXT)
+      .setFlag('snapshot-count', '7')
+      .setFlag('log-level', 'info')
+      .setFlag('name', value);
+    const { words, variables } = new Manifest(edited.text);
+    expect(words.slice(3)).toEqual([
+      '--snapshot-count=7',
+      '--watch-progress-notify-interval=5s',
+      `--name=${value}`,
+      '--log-level=info',
+    ]);
+    expect(variables).toEqual({ NODE: 'cp1' });
+  });
+
+  test('is the same text after adopt, a backup and revert', () => {
+    const adopted = new Manifest(withQuorate(TEXT, RELEASE_IMAGE));
+    expect(adopted.container.startupProbe).toEqual({ httpGet: { path: '/livez' }, failureThreshold: 8640 });
+    adopted.setFlag('backup-to', 'file:///mnt/b/q').setVolume('quorate-backup', '/mnt/b');
+    expect(withEtcd(adopted.text, ETCD, startupProbeOf(new Manifest(TEXT)))).toBe(TEXT);
+  });
+
+  test('has the names of etcd 3.5 after a revert to it', () => {
+    const { words } = new Manifest(withEtcd(TEXT, { ...ETCD, version: '3.5.36' }, undefined));
+    expect(words.join(' ')).not.toMatch(/--feature-gates|--watch/);
+    expect(words).toContain('--experimental-initial-corrupt-check=true');
+    expect(words).toContain('--experimental-watch-progress-notify-interval=5s');
+  });
+
+  test.each([
+    ['- --data-dir=', '- --no-such-flag\n    - --data-dir=', 'unknown flag --no-such-flag'],
+    ['- --data-dir=', '- --config-file=/etc/etcd.yaml\n    - --data-dir=', 'as flags of its pod'],
+    ['- etcd\n', '- sh\n', 'the pod runs sh'],
+    ['      path: /var/lib/etcd', '      path: /data/etcd', 'mount it at the same path'],
+    ['    name: etcd\n', '    name: etcd\n    resources: { limits: { memory: 500M } }\n', 'memory limit is 500M'],
+    ['    name: etcd\n', '    name: etcd\n    securityContext: { runAsUser: 1000 }\n', 'as user 1000'],
+    ['httpGet:\n        path: /livez', 'exec: { command: [/bin/sh] }', 'a probe runs /bin/sh'],
+    ['- --data-dir=', '- --force-new-cluster\n    - --data-dir=', 'remove that flag'],
+  ])('is refused: %#', (before, after, message) => {
+    const manifest = new Manifest(TEXT.replace(before, after));
+    expect(() => [checkManifest(manifest), checkPod(manifest)]).toThrow(message);
+  });
+});
+
+test("S3 credentials go into a private file, and nothing but the manifest into the kubelet's folder", () => {
+  const node = nodeWith(TEXT);
+  const { pod, environmentFile } = kubeadmLayout(node);
+  const environment = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'secret/1', AWS_REGION: 'here' };
+  const flags = { ...node.read().flags, ...pod!.asFlags({ 'backup-to': 's3://b/p', 'snapshot-count': 9 }) };
+  pod!.write(pod!.render(flags, environment));
+  expect(readFileSync(node.manifestFile, 'utf8')).not.toContain('secret/1');
+  expect(statSync(environmentFile).mode & 0o777).toBe(0o600);
+  expect(pod!.environment()).toEqual(environment);
+  expect(readdirSync(join(node.dir, 'manifests'))).toEqual(['etcd.yaml']);
+  // The kubelet restarts the pod only if the manifest changes.
+  expect(pod!.render(flags, { ...environment, AWS_SECRET_ACCESS_KEY: 'new' }).config).not.toBe(node.read().text);
+  expect(pod!.render(flags, environment).config).toBe(node.read().text);
+});
+
+test('the keys of a configuration file become flags', () => {
+  const { pod } = kubeadmLayout(nodeWith(TEXT));
+  const options = { 'watch-progress-notify-interval': 5e9, 'log-outputs': ['a', 'b'], 'backup-to': null };
+  expect(pod!.asFlags({ ...options, 'peer-transport-security': { 'client-cert-auth': true } })).toEqual({
+    'watch-progress-notify-interval': '5000ms',
+    'log-outputs': 'a,b',
+    'backup-to': null,
+    'peer-client-cert-auth': 'true',
+  });
+  expect(() => pod!.asFlags({ qouta: 1 })).toThrow('the server would ignore qouta');
+});
+
+test('a switch is unfinished only once it has changed the node, and until another manifest replaces its own', () => {
+  const node = nodeWith(TEXT);
+  const [from, to] = [{ manifest: TEXT }, { manifest: withQuorate(TEXT, RELEASE_IMAGE) }];
+  updateAdoption(node, { unfinished: { command: 'adopt', from, to, isSole: true, saved: '', hadApi: true } });
+  expect(unfinishedSwitch(node)).toBeUndefined();
+  node.stop();
+  expect(unfinishedSwitch(node)).toBeDefined();
+  node.write(to.manifest);
+  node.start();
+  expect(unfinishedSwitch(node)).toBeDefined();
+  node.write(`${to.manifest}status: {}\n`);
+  expect(unfinishedSwitch(node)).toBeUndefined();
+});
+
+test('an old etcd may only be the sole member, and none below 3.5', () => {
+  expect(() => checkEtcdVersion('cp1', '3.5.30', false, 'upgrade to')).not.toThrow();
+  expect(() => checkEtcdVersion('cp1', '3.6.5', true, 'upgrade to')).toThrow('upgrade to 3.6.14 or later');
+  expect(() => checkEtcdVersion('cp1', '3.4.37', false, 'upgrade to')).toThrow('upgrade to 3.5.36 or later');
+});
+
+test('different hashes are a refusal, and hashes of different revisions are asked for again', () => {
+  const own = { revision: 9, compactRevision: 2, hash: 1 };
+  const compare = (other: object) => (): string =>
+    checkHashes(
+      new Map([
+        ['a', own],
+        ['b', { ...own, ...other }],
+      ]),
+    );
+  expect(compare({})()).toBe('hash 1 at revision 9');
+  expect(compare({ hash: 2 })).toThrow(Refusal);
+  expect(compare({ hash: 2, compactRevision: 3 })).toThrow('not of one revision');
+});
+
+test("kubeadm can express the release's image, and a tag shows etcd's version", () => {
+  expect(splitImage(RELEASE_IMAGE)?.imageRepository).toBe('localhost/quorate');
+  for (const image of ['quorate:3.7.4', 'r.example/etcd:latest', '--x/etcd:3.7.4'])
+    expect(splitImage(image)).toBeUndefined();
+  expect(versionInTag('r.example:5000/etcd:v3.6.14-0@sha256:ab')).toBe('3.6.14');
+});
