@@ -9,6 +9,7 @@ import { etcdIsAtLeast } from '../../support/real-etcd.ts';
 import { ETCD_IMAGE, startCluster } from './stand-in-node.ts';
 
 const APPLY = ['--apply', '--allow-downtime'];
+const KEY = 'etc/kubernetes/pki/etcd/backup.key';
 const OTHER_IMAGE = 'registry.example/other/etcd:3.7.4-0';
 
 describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 900_000 }, () => {
@@ -22,7 +23,11 @@ describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 
     expect(cp1.manifest).toBe(original);
 
     expect(await cp1.interrupted(0, ...cp1.adopt, ...APPLY)).toContain(`cp1 serves with ${RELEASE_IMAGE}`);
-    expect(cp1.manifest).toBe(original.replace(ETCD_IMAGE, RELEASE_IMAGE).replace('Threshold: 24', 'Threshold: 8640'));
+    expect(cp1.manifest).toBe(
+      original
+        .replace(`image: ${ETCD_IMAGE}`, `- --initial-cluster-state=existing\n    image: ${RELEASE_IMAGE}`)
+        .replace('Threshold: 24', 'Threshold: 8640'),
+    );
     expect(cp1.read('bin/images.pinned').split('\n')).toEqual(expect.arrayContaining([ETCD_IMAGE, RELEASE_IMAGE]));
     const [saved = ''] = readdirSync(cp1.path('var/backups/quorate')).toReversed();
     expect(readdirSync(cp1.path(`var/backups/quorate/${saved}`))).toEqual(['etcd.yaml', 'snapshot.db']);
@@ -79,6 +84,24 @@ describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 
     const [saved] = readdirSync(cp1.path('var/backups/quorate')).filter((name) => name.startsWith('before-revert'));
     expect(existsSync(cp1.path(`var/backups/quorate/${saved}/data/member/wal`))).toBe(true);
     await writer.expectNoLoss();
+  });
+
+  test('a member that loses its data begins no empty cluster, and recover restores the backup', async () => {
+    const { nodes, writer, work } = await startCluster(1);
+    const [cp1] = nodes;
+    await cp1.run(...cp1.adopt, ...APPLY);
+    await cp1.run('configure', '--backup-to', `file://${join(work, 'backup')}`, '--allow-downtime');
+    await cp1.run('drill', `file://${join(work, 'backup')}`, '--key-file', cp1.path(KEY), '--wait', '1m');
+    cp1.kubelet.isRunning = false;
+    await cp1.kubelet.stopMember('SIGKILL');
+    const last = writer.revision;
+    rmSync(cp1.path('var/lib/etcd/member'), { recursive: true });
+    const starts = cp1.kubelet.starts.get('etcd') ?? 0;
+    cp1.kubelet.isRunning = true;
+    await expect.poll(() => cp1.kubelet.starts.get('etcd'), { timeout: 300_000 }).toBeGreaterThan(starts + 1);
+    const output = await cp1.run('recover', '--apply');
+    writer.forgive(Number(/up to revision (\d+) from backup/.exec(output)?.[1]), last);
+    expect(await writer.expectNoLoss()).toBeGreaterThan(10);
   });
 
   test('nothing changes while the kubelet is down, and an etcd that cannot start leaves the node on quorate', async () => {

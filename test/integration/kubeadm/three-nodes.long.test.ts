@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { RELEASE_IMAGE, splitImage } from '#tools/cluster/kubeadm/images.ts';
 import { neededUpgrade } from '#tools/doctor/environment.ts';
-import { ETCD, lacks, LINUX, need, optional } from '../../support/needs.ts';
+import { ETCD, etcdSince, lacks, LINUX, need, optional } from '../../support/needs.ts';
 import { ETCD_VERSION, startCluster } from './stand-in-node.ts';
 
 const isTooOld = neededUpgrade(ETCD_VERSION) !== undefined;
@@ -44,7 +44,7 @@ test.skipIf(lacks(ETCD, LINUX, optional(need('an etcd in ETCD_BIN_DIR for a mixe
     await cp1.run('configure', '--backup-to', url);
     expect(await cp2.refused('configure', '--backup-to', url)).toContain('--backup-key-file');
     await cp2.run('configure', '--backup-to', url, '--backup-key-file', key);
-    expect(recorded()).not.toHaveProperty('extraArgs');
+    expect(recorded()['extraArgs']).toEqual([{ name: 'initial-cluster-state', value: 'existing' }]);
     await cp3.run('configure', '--backup-to', url, '--backup-key-file', key);
     expect(recorded()['extraArgs']).toContainEqual({ name: 'backup-to', value: url });
     await cp2.run('drill', url, '--key-file', key, '--wait', '1m');
@@ -74,5 +74,24 @@ test.skipIf(lacks(ETCD, LINUX, optional(need('an etcd in ETCD_BIN_DIR for a mixe
     expect((await cp1.run('members')).match(/ ok +etcd /g)).toHaveLength(3);
     expect(recorded()).toEqual({ dataDir: '/var/lib/etcd' });
     await writer.expectNoLoss();
+  },
+);
+
+test.skipIf(lacks(ETCD, LINUX, etcdSince('3.7')))(
+  'when no quorate member can start, the nodes revert one after another',
+  { timeout: 1_800_000 },
+  async () => {
+    const { nodes, writer } = await startCluster(3);
+    for (const node of nodes) await node.run(...node.adopt, '--apply');
+    await writer.expectNoLoss();
+    for (const node of nodes) node.images.delete(RELEASE_IMAGE);
+    await Promise.all(nodes.map(({ kubelet }) => kubelet.stopMember('SIGKILL')));
+    const [cp1, cp2, cp3] = nodes;
+    expect(await cp1.refused('revert', '--apply')).toContain('shows no quorum');
+    expect((await cp1.attempt(['revert', '--apply', '--allow-downtime'])).out).toContain('waits for a quorum');
+    await cp2.attempt(['revert', '--apply', '--allow-downtime']);
+    await writer.expectNoLoss();
+    await cp3.run('revert', '--apply');
+    expect((await cp1.run('members')).match(/ ok +etcd /g)).toHaveLength(3);
   },
 );

@@ -66,8 +66,11 @@ export async function localNode(): Promise<NodeFiles | undefined> {
 async function localLayout(): Promise<Layout | undefined> {
   const node = await localNode();
   if (node === undefined) return defaultLayouts().find(isReadable);
-  const layout = (await import('../../cluster/kubeadm/settings.ts')).kubeadmLayout(node);
-  return isReadable(layout) ? layout : undefined;
+  // An invalid manifest must not keep a command from the default endpoint.
+  const layout = await import('../../cluster/kubeadm/settings.ts')
+    .then(({ kubeadmLayout }) => kubeadmLayout(node))
+    .catch(() => undefined);
+  return layout !== undefined && isReadable(layout) ? layout : undefined;
 }
 
 function defaultLayouts(): Layout[] {

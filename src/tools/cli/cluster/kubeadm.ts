@@ -88,7 +88,7 @@ function switched({ host }: NodeContext, command: 'adopt' | 'revert', result: Sw
   }[kubeadmConfig ?? 'failed'];
   return {
     lines: [
-      `${name} serves with ${image}.`,
+      state === 'waiting' ? `${name} runs ${image}, and waits for a quorum.` : `${name} serves with ${image}.`,
       ...(saved === undefined ? [] : [`The earlier state is kept in ${saved}. It is not encrypted.`]),
       next,
       ...sentence(patchAdvice(host.node)),

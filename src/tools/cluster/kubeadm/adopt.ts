@@ -10,7 +10,7 @@ import { labelOf } from '../view.ts';
 import { isAdopted, readAdoption, unfinishedSwitch, updateAdoption } from './adoption.ts';
 import type { EtcdRelease, Side, Switch } from './adoption.ts';
 import { checkEtcdVersion, checkHealth, checkPod, runsQuorate } from './checks.ts';
-import { differences, startupProbeOf, withEtcd, withQuorate } from './edits.ts';
+import { differences, originalOf, withEtcd, withQuorate } from './edits.ts';
 import { imageStep, type ImageChoice } from './image-step.ts';
 import { Images, versionInTag } from './images.ts';
 import { KubeadmConfig } from './kubeadm-config.ts';
@@ -27,8 +27,8 @@ export interface SwitchRequest {
 export interface Switched {
   readonly name: string;
   readonly image: string;
-  /** `unchanged`: the node ran that image before. */
-  readonly state: 'planned' | 'switched' | 'unchanged';
+  /** `unchanged`: the node ran that image before. `waiting`: the member runs it, and has no quorum. */
+  readonly state: 'planned' | 'switched' | 'unchanged' | 'waiting';
   readonly changes: readonly string[];
   readonly steps: readonly string[];
   /** The folder with the snapshot and the former manifest. */
@@ -114,8 +114,8 @@ async function planAdoption(member: NodeMember, request: SwitchRequest, choice: 
   const remember = async (): Promise<void> => {
     await install.run();
     const etcd = etcdVersion && { etcd: { image: manifest.image, version: etcdVersion } };
-    const isFirst = etcdVersion !== undefined || readAdoption(node).startupProbe === undefined;
-    updateAdoption(node, { image: choice.image, ...etcd, ...(isFirst && { startupProbe: startupProbeOf(manifest) }) });
+    const isFirst = etcdVersion !== undefined || readAdoption(node).original === undefined;
+    updateAdoption(node, { image: choice.image, ...etcd, ...(isFirst && { original: originalOf(manifest) }) });
   };
   return planSwitch(member, { ...base, from, to, first: { ...install, run: remember } }, observation, request);
 }
@@ -140,10 +140,12 @@ async function planReversion(member: NodeMember, request: SwitchRequest, image: 
   passed(member, `etcd ${etcd.version} is new enough${isHere ? ', and its image is on this node' : ''}`);
   if (view?.members.some(({ state }) => state?.alarms?.includes('CORRUPT')) === true)
     throw new Refusal('the cluster has the alarm CORRUPT: see `quorate doctor`');
+  if (2 * (self?.state?.quotaUsedBytes ?? 0) > installed.config.quotaBytes)
+    context.report.warn('etcd counts up to twice as much against the quota: first raise quota-backend-bytes');
   if (manifest.flags['backup-to'])
     context.report.warn('etcd writes no continuous backup, so it ends when an etcd member leads: schedule snapshots');
   const from = { manifest: manifest.text };
-  const to = { manifest: withEtcd(manifest.text, etcd, readAdoption(node).startupProbe), etcdVersion: etcd.version };
+  const to = { manifest: withEtcd(manifest.text, etcd, readAdoption(node).original), etcdVersion: etcd.version };
   const first = isHere ? undefined : { name: `Pull ${etcd.image}`, run: () => images.pull(etcd.image) };
   return planSwitch(member, { command: 'revert', image: etcd.image, from, to, first }, observation, request);
 }
@@ -215,7 +217,7 @@ async function execute(member: NodeMember, plan: Plan, { isApplied }: SwitchRequ
   const result = { name, image, changes, steps: steps.map((step) => step.name) };
   if (!isApplied) return { ...result, state: 'planned' };
   await runSteps(context, switcher ? `Switching ${name} to ${image}.` : `${name} runs ${image} already.`, steps);
-  return { ...result, ...recorded, state: switcher ? 'switched' : 'unchanged', saved: switcher?.saved };
+  return { ...result, ...recorded, state: switcher?.state ?? 'unchanged', saved: switcher?.saved };
 }
 
 async function updateKubeadmConfig(

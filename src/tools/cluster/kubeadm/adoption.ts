@@ -30,17 +30,24 @@ export interface Switch {
   readonly saved: string;
   /** Of this member, just before the switch. */
   readonly hash?: MemberHash | undefined;
+  /** The cluster had no quorum before the switch, so the member need only run. */
+  readonly lackedQuorum?: boolean;
   /** The node's API server was ready before the switch. */
   readonly hadApi: boolean;
   /** Why the node is returning to `from`. */
   readonly failure?: string | undefined;
 }
 
+/** What the manifest had where `adopt` changes it. */
+export interface Original {
+  readonly startupProbe: { readonly failureThreshold?: number | undefined } | 'none';
+  readonly clusterState?: string | undefined;
+}
+
 export interface Adoption {
   /** What the node ran before quorate. */
   readonly etcd?: EtcdRelease | undefined;
-  /** The startup probe before `adopt` extended it. */
-  readonly startupProbe?: { readonly failureThreshold?: number | undefined } | 'none' | undefined;
+  readonly original?: Original | undefined;
   /** The image of quorate that was last installed. */
   readonly image?: string | undefined;
   readonly unfinished?: Switch | undefined;

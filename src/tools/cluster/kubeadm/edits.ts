@@ -2,16 +2,19 @@
 import { minorOf } from '#core/membership/versions.ts';
 import { FEATURE_GATES } from '#adapters/config/feature-gates.ts';
 import { findOption, isOwnOption } from '#adapters/config/options.ts';
-import type { Adoption, EtcdRelease } from './adoption.ts';
+import type { EtcdRelease, Original } from './adoption.ts';
 import { Manifest } from './manifest.ts';
 import { BACKUP_VOLUME, CREDENTIALS_ANNOTATION, CREDENTIALS_VARIABLE } from './settings.ts';
 
 /** A day, at the usual period of 10 s. kubeadm's four minutes would restart a long conversion again and again. */
 const STARTUP_FAILURES = 8640;
+/** kubeadm leaves it at `new`, with which a member that has lost its data would begin an empty cluster. */
+export const CLUSTER_STATE = 'initial-cluster-state';
 const THRESHOLD = ['startupProbe', 'failureThreshold'];
 
 export function withQuorate(text: string, image: string): string {
   const manifest = new Manifest(text).set(['image'], image);
+  if (manifest.flags[CLUSTER_STATE] !== 'existing') manifest.setFlag(CLUSTER_STATE, 'existing');
   const { startupProbe, livenessProbe } = manifest.container;
   if (startupProbe === undefined && livenessProbe !== undefined) manifest.set(['startupProbe'], livenessProbe);
   const probe = manifest.container.startupProbe;
@@ -20,16 +23,22 @@ export function withQuorate(text: string, image: string): string {
   return manifest.text;
 }
 
-export function startupProbeOf({ container: { startupProbe } }: Manifest): Adoption['startupProbe'] {
-  return startupProbe === undefined ? 'none' : { failureThreshold: startupProbe.failureThreshold };
+export function originalOf({ container: { startupProbe }, flags }: Manifest): Original {
+  return {
+    startupProbe: startupProbe === undefined ? 'none' : { failureThreshold: startupProbe.failureThreshold },
+    clusterState: flags[CLUSTER_STATE],
+  };
 }
 
-export function withEtcd(text: string, { image, version }: EtcdRelease, probe: Adoption['startupProbe']): string {
+export function withEtcd(text: string, { image, version }: EtcdRelease, original: Original | undefined): string {
   const manifest = new Manifest(text).set(['image'], image);
   for (const name of ownFlags(manifest)) manifest.setFlag(name, undefined);
   manifest.setVolume(BACKUP_VOLUME, undefined).setVariable(CREDENTIALS_VARIABLE, undefined);
   manifest.annotate(CREDENTIALS_ANNOTATION, undefined);
   if (manifest.words[0]?.endsWith('quorate') === true) manifest.set(['command', '0'], 'etcd');
+  if (original !== undefined && original.clusterState !== 'existing')
+    manifest.setFlag(CLUSTER_STATE, original.clusterState);
+  const probe = original?.startupProbe;
   if (probe !== undefined && manifest.container.startupProbe?.failureThreshold === STARTUP_FAILURES) {
     if (probe === 'none') manifest.set(['startupProbe'], undefined);
     else manifest.set(THRESHOLD, probe.failureThreshold);

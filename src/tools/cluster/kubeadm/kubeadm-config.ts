@@ -11,7 +11,7 @@ import { note, ok, failure, unknown, warning, type Finding } from '../../doctor/
 import { shellWord } from '../host.ts';
 import { backupVariables } from '../settings.ts';
 import { isQuorateImage, readAdoption, type EtcdRelease } from './adoption.ts';
-import { ownFlags } from './edits.ts';
+import { CLUSTER_STATE, ownFlags } from './edits.ts';
 import { splitImage, type KubeadmImage } from './images.ts';
 import { escape } from './manifest.ts';
 import type { NodeFiles } from './node-files.ts';
@@ -40,7 +40,7 @@ interface ConfigMap {
 }
 
 /** With the image's fields as the configuration had them; kubeadm has defaults for both. */
-type FormerEtcd = EtcdRelease & Partial<KubeadmImage>;
+type FormerEtcd = EtcdRelease & Partial<KubeadmImage> & { readonly hadClusterState?: boolean };
 
 export class KubeadmConfig {
   readonly #node: NodeFiles;
@@ -83,9 +83,16 @@ export class KubeadmConfig {
     const { image } = this.#node.read();
     const { etcd } = readAdoption(this.#node);
     const { imageRepository, imageTag } = this.#local;
+    const hadClusterState = this.flags.some(({ name }) => name === CLUSTER_STATE);
     if (etcd !== undefined && !this.namesQuorate)
-      this.#former ??= { ...etcd, ...(imageRepository && { imageRepository }), ...(imageTag && { imageTag }) };
+      this.#former ??= {
+        ...etcd,
+        hadClusterState,
+        ...(imageRepository && { imageRepository }),
+        ...(imageTag && { imageTag }),
+      };
     Object.assign(this.#local, requireSplit(image));
+    if (!hadClusterState) this.#setFlags([...this.flags, { name: CLUSTER_STATE, value: 'existing' }]);
     return this;
   }
 
@@ -95,8 +102,9 @@ export class KubeadmConfig {
       const { imageRepository, imageTag } = this.#former?.image === image ? this.#former : requireSplit(image);
       Object.assign(this.#local, { imageRepository, imageTag });
     }
+    const added = this.#former?.hadClusterState === false ? CLUSTER_STATE : undefined;
     this.#former = undefined;
-    this.#setFlags(this.flags.filter(({ name }) => !isOwnOption(name)));
+    this.#setFlags(this.flags.filter(({ name }) => !isOwnOption(name) && name !== added));
     this.#setVariables((this.#local.extraEnvs ?? []).filter(({ name }) => name !== CREDENTIALS_VARIABLE));
     return this;
   }

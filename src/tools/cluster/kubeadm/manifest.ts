@@ -1,6 +1,6 @@
 /** A static pod's manifest. An edit keeps all other content, including comments and the order of the flags. */
 import { isAbsolute, join, relative, sep } from 'node:path';
-import { isSeq, parseDocument, type Document, type YAMLSeq } from 'yaml';
+import { isCollection, isSeq, parseDocument, type Document, type YAMLSeq } from 'yaml';
 import { variableOf } from '#adapters/config/environment.ts';
 import { findOption, optionNames } from '#adapters/config/options.ts';
 
@@ -216,6 +216,10 @@ export class Manifest {
   }
 
   #put(path: readonly (string | number)[], value: unknown): this {
+    // In YAML 1.1, the library would create a missing parent as an ordered map, which Kubernetes reads as a list.
+    const parent = path.slice(0, -1);
+    if (value !== undefined && parent.length > 0 && !isCollection(this.#document.getIn(parent)))
+      return this.#put(parent, { [path.at(-1) ?? '']: value });
     // A plain value keeps the comment of the scalar that it replaces.
     if (value !== undefined)
       this.#document.setIn(path, typeof value === 'object' ? this.#document.createNode(value) : value);

@@ -28,6 +28,7 @@ export class Switcher {
   #switch: Switch;
   /** The running cluster has confirmed a version that etcd accepts. */
   #isLowered = false;
+  #isWaiting = false;
 
   constructor(member: NodeMember, planned: Switch) {
     this.#member = member;
@@ -37,6 +38,10 @@ export class Switcher {
 
   get saved(): string {
     return this.#switch.saved;
+  }
+
+  get state(): 'switched' | 'waiting' {
+    return this.#isWaiting ? 'waiting' : 'switched';
   }
 
   /** The steps that leave the member running. A second run repeats them, unless the switch has begun. */
@@ -74,14 +79,15 @@ export class Switcher {
   async #begin(allowsDowntime: boolean): Promise<void> {
     const member = this.#member;
     const { node } = this.#context.host;
-    const serves = (await member.observe()).self?.state?.isServing === true;
+    const { view, self } = await member.observe();
+    const serves = self?.state?.isServing === true;
     const hash = serves && this.#switch.isSole ? (await member.compareHashes()).own : undefined;
     const hadApi = (await whyApiNotReady(node)) === undefined;
     await retry(this.#context, async () => member.checkCanStop(await member.observe(), allowsDowntime));
     if (node.read().text !== this.#switch.from.manifest)
       throw new Refusal('the manifest has changed meanwhile: run this command again');
     member.recordEndpoints();
-    this.#record({ hash, hadApi });
+    this.#record({ hash, hadApi, lackedQuorum: !this.#switch.isSole && view?.hasQuorum !== true });
   }
 
   #activation(side: Side): Step[] {
@@ -140,7 +146,10 @@ export class Switcher {
     const { clusterVersion = '', warnings } = await convertToEtcd({ dataDir, walDir, onProgress });
     for (const warning of warnings) report.warn(warning);
     if (minorOf(clusterVersion) > minorOf(etcdVersion) && !this.#isLowered)
-      throw new Refusal(`etcd ${etcdVersion} refuses the cluster version ${shortVersion(clusterVersion)} of the data`);
+      throw new Refusal(
+        `etcd ${etcdVersion} refuses the data's cluster version, and only a cluster that serves can lower it: ` +
+          `give the --image of etcd ${shortVersion(clusterVersion)}`,
+      );
   }
 
   #awaitServing(side: Side): Promise<void> {
@@ -149,13 +158,18 @@ export class Switcher {
     const wantsQuorate = side.etcdVersion === undefined;
     let converted = '';
     return retry(this.#context, async (progressed) => {
-      const { self } = await this.#member.observe();
+      const { view, self } = await this.#member.observe();
       // Between two images of quorate, only the log shows that the former process has ended.
       const isNew = (from.etcdVersion ?? to.etcdVersion) !== undefined || log.isCurrent;
       if (self?.state?.isServing === true && runsQuorate(self) === wantsQuorate && isNew) return;
       const { lastLine } = log;
       if (log.isFailing) throw new Refusal(`the member exits at each start${lastLine && `: ${lastLine}`}`);
       if (!log.isCurrent) throw new Error('the kubelet has not started the new container');
+      if (this.#switch.lackedQuorum === true && view?.hasQuorum !== true) {
+        await this.#context.connect().reachPeer(this.#member.installed.peerUrl);
+        this.#isWaiting = true;
+        return;
+      }
       const percent = /"percent":(\d+)/.exec(lastLine)?.[1];
       if (percent === undefined)
         throw new Error(`the member does not serve: ${self?.problem ?? 'it does not respond'}`);
@@ -171,7 +185,7 @@ export class Switcher {
     const former = from.etcdVersion === undefined ? 'its former manifest' : 'etcd';
     this.#record({ failure });
     report.say(`Returning to ${former}: ${failure}`);
-    let outcome = `${this.#member.name} is back on ${former}, and serves with all its data`;
+    let outcome: string;
     try {
       if (from.etcdVersion !== undefined && hasQuorateData(this.#member.installed))
         await this.#lowerOnline(from.etcdVersion);
@@ -179,6 +193,7 @@ export class Switcher {
         report.note(step.name);
         await step.run();
       }
+      outcome = `${this.#member.name} is back on ${former} with all its data, and ${this.#isWaiting ? 'waits for a quorum' : 'serves'}`;
     } catch (error) {
       const isOnEtcd = from.etcdVersion !== undefined && host.node.read().text === from.manifest;
       const keepsEtcd = isOnEtcd && !hasQuorateData(this.#member.installed);
@@ -196,6 +211,7 @@ export class Switcher {
   async #verifyHash(): Promise<void> {
     const { maintenance, report } = this.#context;
     const { isSole, hash: before, saved } = this.#switch;
+    if (this.#isWaiting) return report.warn('the cluster has no quorum, so no hash is compared');
     if (!isSole) return report.note((await this.#member.compareHashes()).text);
     if (before === undefined) return report.warn('the member did not serve before, so there is no hash to compare');
     const after = await retry(this.#context, () =>

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { unfinishedSwitch, updateAdoption } from '#tools/cluster/kubeadm/adoption.ts';
 import { checkEtcdVersion, checkHashes, checkPod } from '#tools/cluster/kubeadm/checks.ts';
-import { startupProbeOf, withEtcd, withQuorate } from '#tools/cluster/kubeadm/edits.ts';
+import { originalOf, withEtcd, withQuorate } from '#tools/cluster/kubeadm/edits.ts';
 import { RELEASE_IMAGE, splitImage, versionInTag } from '#tools/cluster/kubeadm/images.ts';
 import { Manifest } from '#tools/cluster/kubeadm/manifest.ts';
 import { NodeFiles } from '#tools/cluster/kubeadm/node-files.ts';
@@ -85,7 +85,12 @@ describe('a manifest', () => {
     const adopted = new Manifest(withQuorate(TEXT, RELEASE_IMAGE));
     expect(adopted.container.startupProbe).toEqual({ httpGet: { path: '/livez' }, failureThreshold: 8640 });
     adopted.setFlag('backup-to', 'file:///mnt/b/q').setVolume('quorate-backup', '/mnt/b');
-    expect(withEtcd(adopted.text, ETCD, startupProbeOf(new Manifest(TEXT)))).toBe(TEXT);
+    expect(withEtcd(adopted.text, ETCD, originalOf(new Manifest(TEXT)))).toBe(TEXT);
+  });
+
+  test.each(['', 'metadata:\n  annotations:\n'])('gets its first annotation in a plain map: %j', (metadata) => {
+    const manifest = new Manifest(`${metadata}spec:\n  containers:\n  - name: etcd\n`);
+    expect(manifest.annotate('a', 'on').text).toContain('metadata:\n  annotations:\n    a: "on"\n');
   });
 
   test('has the names of etcd 3.5 after a revert to it', () => {
