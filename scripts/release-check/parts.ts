@@ -87,6 +87,13 @@ export const PARTS: readonly Part[] = [
     env: { SOAK_MINUTES: '60' },
   },
   {
+    name: 'kubeadm',
+    summary: '20 random lives of three kubeadm nodes, with a stand-in for the kubelet',
+    script: ['test', 'test/integration/kubeadm/lives'],
+    env: { KUBEADM_LIVES: '20' },
+    missing: etcd,
+  },
+  {
     name: 's3',
     summary: 'Backups to an S3 server that verifies signatures',
     script: ['test', 'test/conformance/object-store/s3', 'test/integration/backup/s3.long.test.ts'],

@@ -15,7 +15,7 @@ const OTHER_IMAGE = 'registry.example/other/etcd:3.7.4-0';
 describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 900_000 }, () => {
   test('adopt, a backup and revert keep every write and the manifest, although they are killed', async () => {
     const { nodes, writer, work, recorded } = await startCluster(1);
-    const [cp1] = nodes;
+    const [cp1, cp2] = nodes;
     const original = cp1.manifest;
     expect(await cp1.run(...cp1.adopt)).toContain(`image: ${ETCD_IMAGE} -> ${RELEASE_IMAGE}`);
     expect(existsSync(cp1.path('etc/kubernetes/quorate'))).toBe(false);
@@ -39,6 +39,11 @@ describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 
     expect(recorded()['extraArgs']).toContainEqual({ name: 'backup-to', value: url });
     expect((await cp1.attempt(['doctor'])).out).toMatch(/note +kubeadm +kubeadm does not remember the mount/);
     expect(await cp1.refused('certs', 'renew')).toContain('use `kubeadm certs`');
+
+    const prepared = await cp2.run(...cp2.adopt, '--apply', '--backup-to', url, '--backup-key-file', cp1.path(KEY));
+    expect(prepared).toContain('kubeadm join … --control-plane --patches');
+    for (const file of [KEY, 'etc/kubernetes/quorate/patches/etcd-quorate.yaml'])
+      expect(cp2.read(file)).toBe(cp1.read(file));
 
     writeFileSync(join(work, 'api-is-down'), '');
     expect(await cp1.interrupted(2, 'revert', ...APPLY)).toContain('kubeadm-config is not updated');
@@ -104,7 +109,7 @@ describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 
     expect(await writer.expectNoLoss()).toBeGreaterThan(10);
   });
 
-  test('nothing changes while the kubelet is down, and an etcd that cannot start leaves the node on quorate', async () => {
+  test('adopt needs the kubelet and installs later images, and an etcd that cannot start leaves quorate in place', async () => {
     const { nodes, writer } = await startCluster(1);
     const [cp1] = nodes;
     const original = cp1.manifest;
@@ -115,6 +120,14 @@ describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 
     expect(cp1.manifest).toBe(original);
     cp1.kubelet.isRunning = true;
     await cp1.run(...cp1.adopt, ...APPLY);
+    // The kubelet's garbage collection has taken the image from a stopped pod.
+    cp1.write('bin/images', `${ETCD_IMAGE}\n`);
+    await cp1.kubelet.stopMember('SIGTERM');
+    await cp1.run(...cp1.adopt, '--apply');
+    cp1.images.set(OTHER_IMAGE, quorateCommand());
+    const starts = cp1.kubelet.starts.get('etcd') ?? 0;
+    await cp1.run('adopt', '--image', OTHER_IMAGE, ...APPLY);
+    expect(cp1.kubelet.starts.get('etcd')).toBe(starts + 1);
     const adopted = cp1.manifest;
     cp1.images.set(ETCD_IMAGE, { file: 'false', args: [] });
     expect(await cp1.refused('revert', ...APPLY)).toContain('back on its former manifest');

@@ -1,7 +1,7 @@
 /** A control-plane node in a folder, with kubeadm's files, and stand-ins for the kubelet, the API server, ctr and kubectl. */
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
@@ -100,7 +100,7 @@ export class StandInNode {
     writeFileSync(this.path(name), text, { mode });
   }
 
-  async attempt(words: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Result> {
+  async attempt(words: readonly string[], env: NodeJS.ProcessEnv = {}, killAfterMs?: number): Promise<Result> {
     const { file, args } = quorateCommand();
     const own = {
       QUORATE_KUBERNETES_DIR: this.path('etc/kubernetes'),
@@ -112,7 +112,9 @@ export class StandInNode {
     child.stdout.on('data', (chunk) => (out += String(chunk)));
     child.stderr.on('data', (chunk) => (error += String(chunk)));
     onTestFinished(() => void child.kill('SIGKILL'));
+    const timer = killAfterMs === undefined ? undefined : setTimeout(() => child.kill('SIGKILL'), killAfterMs);
     const [status] = (await once(child, 'close')) as [number | null];
+    clearTimeout(timer);
     if (process.env['QUORATE_SHOW_COMMANDS'] !== undefined)
       console.info(`${this.name}# quorate ${words.join(' ')}\n${error}${out}`);
     return { status, out, error };
@@ -164,18 +166,20 @@ export class StandInNode {
     for (const name of ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler']) {
       const readinessProbe = { httpGet: { host: '127.0.0.1', port: 'probe-port', path: '/readyz' } };
       const container = { name, readinessProbe, ports: [{ name: 'probe-port', containerPort: this.port + 3 }] };
-      this.write(
-        `etc/kubernetes/manifests/.${name}`,
-        stringify({ metadata: { name }, spec: { containers: [container] } }),
-      );
-      execFileSync('mv', [`.${name}`, `${name}.yaml`], { cwd: this.path('etc/kubernetes/manifests') });
+      this.#place(name, stringify({ metadata: { name }, spec: { containers: [container] } }));
     }
-    this.replaceManifest(this.#manifestText(pki, members));
+    this.#place('etcd', this.#manifestText(pki, members));
   }
 
-  replaceManifest(text: string): void {
+  /** As docs/kubernetes.md says, but without a clean exit. */
+  async stopMember(): Promise<void> {
+    renameSync(this.path('etc/kubernetes/manifests/etcd.yaml'), this.path('etc/kubernetes/manifests/.etcd.yaml'));
+    await this.kubelet.stopMember('SIGKILL');
+  }
+
+  #place(name: string, text: string): void {
     this.write('etc/kubernetes/new.yaml', text);
-    execFileSync('mv', ['new.yaml', 'manifests/etcd.yaml'], { cwd: this.path('etc/kubernetes') });
+    renameSync(this.path('etc/kubernetes/new.yaml'), this.path(`etc/kubernetes/manifests/${name}.yaml`));
   }
 
   #manifestText(pki: string, members: readonly StandInNode[]): string {

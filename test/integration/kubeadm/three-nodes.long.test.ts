@@ -1,10 +1,11 @@
 /** The life of a kubeadm cluster of three nodes, from a real etcd to quorate and back. */
-import { readdirSync, renameSync, rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { RELEASE_IMAGE, splitImage } from '#tools/cluster/kubeadm/images.ts';
 import { neededUpgrade } from '#tools/doctor/environment.ts';
 import { ETCD, etcdSince, lacks, LINUX, need, optional } from '../../support/needs.ts';
+import { fetchEtcd35 } from '../../support/real-etcd.ts';
 import { ETCD_VERSION, startCluster } from './stand-in-node.ts';
 
 const isTooOld = neededUpgrade(ETCD_VERSION) !== undefined;
@@ -50,10 +51,7 @@ test.skipIf(lacks(ETCD, LINUX, optional(need('an etcd in ETCD_BIN_DIR for a mixe
     await cp2.run('drill', url, '--key-file', key, '--wait', '1m');
     await writer.expectNoLoss();
 
-    for (const node of [cp2, cp3]) {
-      renameSync(node.path('etc/kubernetes/manifests/etcd.yaml'), node.path('etc/kubernetes/manifests/.etcd.yaml'));
-      await node.kubelet.stopMember('SIGKILL');
-    }
+    for (const node of [cp2, cp3]) await node.stopMember();
     rmSync(cp2.path('var/lib/etcd/member'), { recursive: true });
     expect(await cp3.refused('revert', '--apply', '--allow-downtime')).toContain('the member is stopped');
     const last = writer.revision;
@@ -93,5 +91,27 @@ test.skipIf(lacks(ETCD, LINUX, etcdSince('3.7')))(
     await writer.expectNoLoss();
     await cp3.run('revert', '--apply');
     expect((await cp1.run('members')).match(/ ok +etcd /g)).toHaveLength(3);
+  },
+);
+
+test.skipIf(lacks(ETCD, LINUX, etcdSince('3.7')))(
+  'a revert to an older series lowers the cluster version, for which it needs every member',
+  { timeout: 1_800_000 },
+  async () => {
+    const { nodes, writer } = await startCluster(3);
+    const [cp1, cp2, cp3] = nodes;
+    for (const node of nodes) await node.run(...node.adopt, '--apply');
+    // The test makes none of the writes on which an earlier 3.5 differs.
+    const image = 'registry.example/etcd:3.5.36-0';
+    for (const node of nodes) node.images.set(image, await fetchEtcd35());
+    const revert = ['revert', '--apply', '--image', image];
+    await cp3.stopMember();
+    expect(await cp1.refused(...revert, '--allow-downtime')).toContain('cannot be lowered while cp3 is down');
+    expect(await cp1.run('leave', '--name', 'cp3')).toContain('Voters: cp1, cp2.');
+    expect(await cp1.run(...revert, '--allow-downtime')).toMatch(/cluster version 3\.6[^]*cluster version 3\.5/);
+    await writer.expectNoLoss();
+    await cp2.run(...revert, '--allow-downtime');
+    expect((await cp1.run('members')).match(/ ok +etcd 3\.5/g)).toHaveLength(2);
+    await writer.expectNoLoss();
   },
 );

@@ -87,6 +87,15 @@ async function planAdoption(member: NodeMember, request: SwitchRequest, choice: 
   const isQuorate = self?.state === undefined ? isAdopted(node, installed) : runsQuorate(self);
   const install = imageStep(context, choice, isQuorate ? undefined : manifest.image);
   const base = { command: 'adopt', image: choice.image } as const;
+  if (
+    self?.state === undefined &&
+    isQuorate &&
+    manifest.image === choice.image &&
+    !new Images(node).has(choice.image)
+  ) {
+    const serves = { name: 'Wait until the member serves', run: () => member.awaitServing() };
+    return { ...base, changes: [], steps: [install, serves] };
+  }
   if (self?.state?.isServing !== true && (!isQuorate || manifest.image === choice.image))
     throw new Refusal(`${name} does not serve (${self?.problem ?? 'no member responds'}): ${logHint}`);
   if (manifest.image === choice.image) {

@@ -84,6 +84,14 @@ export class NodeMember {
     return { view, self };
   }
 
+  awaitServing(): Promise<void> {
+    return retry(this.context, async () => {
+      const { self } = await this.observe();
+      if (self?.state?.isServing !== true)
+        throw new Error(`the member does not serve: ${self?.problem ?? 'it is down'}`);
+    });
+  }
+
   /** For commands that run while this node's member is down. */
   recordEndpoints(): void {
     const { layout } = this.context.host;

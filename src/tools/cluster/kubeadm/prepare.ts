@@ -1,4 +1,5 @@
 /** `adopt` on a node that has no member yet: supplies what `kubeadm join` does not copy. */
+import { existsSync } from 'node:fs';
 import { ensureKey, readBytes, replaceFile, SECRET } from '../files.ts';
 import type { Given } from '../inputs.ts';
 import { backupKeyIdOf, backupUrlOf } from '../settings.ts';
@@ -10,6 +11,10 @@ import { backupFolderOf, credentialsText, prepareBackupFolder } from './settings
 
 export function preparationSteps(context: NodeContext, choice: ImageChoice, given: Given): Step[] {
   const { layout, node } = context.host;
+  if (existsSync(node.manifestOf('kube-apiserver')))
+    throw new Refusal(
+      `this control-plane node has no ${node.manifestFile}: put it back, or for an external etcd see docs/migrate-from-etcd.md`,
+    );
   const { backupKey } = given;
   const url = backupUrlOf(given);
   const install = imageStep(context, choice, undefined);
