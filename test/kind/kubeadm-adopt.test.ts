@@ -76,7 +76,7 @@ describe.skipIf(lacks(KIND, etcdSince('3.6')))('adopt and revert on three nodes'
       'kubectl create namespace shop; kubectl -n shop create configmap prices; kubectl delete namespace shop',
     );
     await shown(cp2, 'quorate undo --namespace shop --apply');
-    await eventually(() => cp1.sh('kubectl -n shop get configmap prices'));
+    expect(await eventually(() => cp1.sh('kubectl -n shop get configmap prices'))).toContain('prices');
   });
 
   test('after the loss of two members, recover and join restore the cluster and restart its control plane', async () => {

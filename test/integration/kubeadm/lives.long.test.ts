@@ -135,9 +135,11 @@ test.skipIf(lacks(optional(need('KUBEADM_LIVES', () => LIVES > 0)), LINUX, etcdS
   'a life of kubeadm nodes with seed %i',
   { timeout: 3_600_000 },
   async (seed) => {
-    const life = new Life(await startCluster(3), seed);
+    const cluster = await startCluster(3);
+    const life = new Life(cluster, seed);
     try {
       while (life.taken.length < STEPS) await life.step();
+      expect(await cluster.writer.expectNoLoss()).toBeGreaterThan(STEPS);
     } finally {
       console.info(`seed ${seed}: ${life.taken.join(', ')}`);
     }

@@ -245,7 +245,7 @@ export interface StandInCluster {
   readonly nodes: readonly [StandInNode, StandInNode, StandInNode];
   readonly writer: TlsWriter;
   /** `etcd.local` of kubeadm-config. */
-  recorded(): Record<string, unknown>;
+  readonly recorded: () => Record<string, unknown>;
 }
 
 /** Starts etcd on `size` nodes, under writes. The other nodes have no member. */

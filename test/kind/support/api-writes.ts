@@ -27,7 +27,7 @@ export class ApiWrites {
   readonly #addresses: readonly string[];
   readonly #tls: object;
   readonly #loop: Promise<void>;
-  #isWriting = true;
+  readonly #stopped = new AbortController();
   #at = 0;
 
   constructor(addresses: readonly string[], kubeconfig: string) {
@@ -43,7 +43,7 @@ export class ApiWrites {
   }
 
   async stop(): Promise<void> {
-    this.#isWriting = false;
+    this.#stopped.abort();
     await this.#loop;
   }
 
@@ -57,7 +57,7 @@ export class ApiWrites {
   }
 
   async #write(): Promise<void> {
-    for (let number = 0, failures = 0; this.#isWriting; await sleep(PAUSE_MS)) {
+    for (let number = 0, failures = 0; !this.#stopped.signal.aborted; await sleep(PAUSE_MS)) {
       const name = `write-${number++}`;
       const created = await this.#call({ metadata: { name } }).catch(() => undefined);
       if (created !== undefined) this.acknowledged.set(name, Number(created.metadata.resourceVersion));

@@ -62,11 +62,11 @@ export class Switcher {
   steps(): Step[] {
     const { to, failure } = this.#switch;
     if (failure !== undefined) return [{ name: 'Complete the return', run: () => this.#return(failure) }];
-    const orReturn = ({ name, run }: Step): Step => ({
-      name,
+    const orReturn = (step: Step): Step => ({
+      name: step.name,
       run: () =>
         Promise.resolve()
-          .then(run)
+          .then(() => step.run())
           .catch((error: unknown) => this.#return(messageOf(error))),
     });
     return [
