@@ -47,9 +47,30 @@ describe.skipIf(lacks(KIND, ETCD))('adopt and revert on one node', { timeout: ST
     await writes.expectNoLoss();
   });
 
-  test('kubeadm upgrade keeps quorate', async () => {
-    await cp1.sh(step('upgrade-apply'));
+  test('kubeadm upgrade keeps quorate and its backup', async () => {
+    await shown(cp1, `${step('backup-first').trim()} --allow-downtime`);
+    await cp1.sh(`${step('upgrade-apply').trim()} --patches /etc/kubernetes/quorate/patches`);
     expect(await cp1.runningImage()).toBe(RELEASE_IMAGE);
+    const manifest = await cp1.sh(MANIFEST);
+    for (const text of ['--backup-to=', '--initial-cluster-state=existing', 'mountPath: /mnt/backup'])
+      expect(manifest).toContain(text);
+    await writes.expectNoLoss();
+    await shown(
+      cp1,
+      'quorate drill file:///mnt/backup/quorate --key-file /etc/kubernetes/pki/etcd/backup.key --wait 1m',
+    );
+  });
+
+  test('recover restores lost data from the backup, and restarts the control plane', async () => {
+    const pids = async (): Promise<string[]> =>
+      (await cp1.sh("pgrep -f '^kube-(api|controller|scheduler)'")).split('\n');
+    const before = await pids();
+    await cp1.sh(`${step('stop-member')}
+      while ss -Hltn | grep -qE ':(2379|2380|2381) '; do sleep 1; done; rm -r /var/lib/etcd/member`);
+    const revision = Number(/up to revision (\d+) from backup/.exec(await shown(cp1, 'quorate recover --apply'))?.[1]);
+    expect(revision).toBeGreaterThan(0);
+    for (const [name, at] of writes.acknowledged) if (at > revision && at < 1e9) writes.acknowledged.delete(name);
+    expect((await pids()).filter((pid) => before.includes(pid))).toEqual([]);
     await writes.expectNoLoss();
   });
 
