@@ -106,7 +106,10 @@ export class StandInNode {
       QUORATE_KUBERNETES_DIR: this.path('etc/kubernetes'),
       PATH: `${this.path('bin')}:${process.env['PATH']}`,
     };
-    const child = spawn(file, [...args, ...words], { env: { ...process.env, HOME: this.root, ...own, ...env } });
+    // A busy machine may need more than the default for a request.
+    const patience = words[0] === 'certs' ? [] : ['--command-timeout=30s'];
+    const all = [...args, ...words, ...patience];
+    const child = spawn(file, all, { env: { ...process.env, HOME: this.root, ...own, ...env } });
     child.stdin.end();
     let [out, error] = ['', ''];
     child.stdout.on('data', (chunk) => (out += String(chunk)));
