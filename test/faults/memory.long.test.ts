@@ -27,9 +27,11 @@ test.for(ROUNDS > 0 ? [] : ['large-writes,bulk-load', 'large-gets,gateway'])(
   },
 );
 
-if (ROUNDS > 0) {
-  test('members survive random loads, and disconnect no client', { timeout: ROUNDS * 300_000 }, async () => {
-    const options = { seed: randomInt(1e6), rounds: ROUNDS, keepGoing: true, print: console.info };
+test.for(ROUNDS > 0 ? [ROUNDS] : [])(
+  'members survive %d rounds of random loads, and disconnect no client',
+  { timeout: (ROUNDS + 1) * 300_000 },
+  async (rounds) => {
+    const options = { seed: randomInt(1e6), rounds, keepGoing: true, print: console.info };
     expect(await runCampaign(new MemoryFaults({ loadMs: 20_000 }), options)).toEqual([]);
-  });
-}
+  },
+);

@@ -49,7 +49,7 @@ export class RequestMemory implements Holder {
       this.changed(bytes - this.#heldBytes);
     };
     if (this.#isOver) return false;
-    const verdict = requests.decide(bytes, true);
+    const verdict = requests.decide(this, bytes, true);
     if (verdict === 'admit') take();
     if (verdict !== 'wait') return verdict === 'admit';
     this.isPaused = true;

@@ -25,7 +25,7 @@ export interface Heap {
 export interface GarbageLimit {
   /** An extra check, for an event-loop iteration that allocates much. */
   readonly check: () => void;
-  readonly stop: () => void;
+  readonly close: () => void;
 }
 
 export function limitGarbage(clock: Clock, { totalBytes, consumers }: MemoryPlan, heap: Heap = v8Heap()): GarbageLimit {
@@ -46,7 +46,7 @@ export function limitGarbage(clock: Clock, { totalBytes, consumers }: MemoryPlan
     cancel = clock.after(pollMs, poll);
   };
   let cancel = clock.after(pollMs, poll);
-  return { check, stop: () => cancel() };
+  return { check, close: () => cancel() };
 }
 
 function v8Heap(): Heap {

@@ -111,7 +111,8 @@ export class RangeJob implements Job<RangeResult> {
     this.#selection.isEnough = isEnough;
     let left = units;
     if (this.#phase === 'scan') left -= this.#scanSome(left, reader, isEnough);
-    while (left > 0 && this.#phase === 'remaining' && isEnough?.() !== true) {
+    while (left > 0 && this.#phase === 'remaining') {
+      if (isEnough?.() === true) break;
       left -= this.#workSome(isEnough === undefined ? left : Math.min(left, UNITS_PER_CHECK), reader);
     }
     if (this.#phase === 'done') return true;

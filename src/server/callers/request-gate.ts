@@ -42,6 +42,8 @@ export class RequestGate {
   readonly #waiting = new Map<WaitingRequest, number>();
   /** The reservations of incomplete requests. */
   #uploadBytes = 0;
+  /** The latest refusals of two different connections, newest first. */
+  #refusals: { readonly connection: unknown; readonly atMs: number }[] = [];
   #isPolling = false;
 
   constructor(budget: GatedBudget, clock: Clock) {
@@ -53,8 +55,10 @@ export class RequestGate {
     return this.#waiting.size * WAITING_REQUEST_BYTES;
   }
 
+  /** A refused client counts too. Otherwise stalled uploads could keep their reservations for good. */
   waitingConnections(): unknown[] {
-    return Array.from(this.#waiting.keys(), ({ connection }) => connection);
+    const refused = this.#refusals.filter(({ atMs }) => this.#clock.monotonicMs() - atMs < WAIT_MS);
+    return [...this.#waiting.keys(), ...refused].map(({ connection }) => connection);
   }
 
   /** Records a change in the reservations. Their holders report them to the budget as well. */
@@ -63,11 +67,15 @@ export class RequestGate {
   }
 
   /** After 'wait', the caller stops reading and calls wait(). */
-  decide(bytes: number, mayWait: boolean): 'admit' | 'wait' | 'refuse' {
+  decide(connection: unknown, bytes: number, mayWait: boolean): 'admit' | 'wait' | 'refuse' {
     const { total, max, ceilingBytes } = this.#budget;
     if (this.#waiting.size === 0 && this.#fits(bytes)) return 'admit';
-    if (mayWait && bytes > WAITING_REQUEST_BYTES) return this.waitingBytes < max * WAITING_SHARE ? 'wait' : 'refuse';
-    return total + bytes <= ceilingBytes || this.#isGuaranteed(bytes) ? 'admit' : 'refuse';
+    const waits = mayWait && bytes > WAITING_REQUEST_BYTES;
+    if (waits && this.waitingBytes < max * WAITING_SHARE) return 'wait';
+    if (!waits && (total + bytes <= ceilingBytes || this.#isGuaranteed(bytes))) return 'admit';
+    const other = this.#refusals.filter((refusal) => refusal.connection !== connection).slice(0, 1);
+    this.#refusals = [{ connection, atMs: this.#clock.monotonicMs() }, ...other];
+    return 'refuse';
   }
 
   wait(request: WaitingRequest): void {

@@ -146,6 +146,16 @@ describe('a large request', () => {
     expect(held.total).toBeGreaterThan(REQUEST_BYTES);
   });
 
+  it('that has stalled loses its reservation once another client was refused for it', async () => {
+    const { clock, held, client, send, evictions } = await connect();
+    await send(headers(1), data(1, message(Buffer.alloc(1.4 * BUDGET_BYTES)).subarray(0, 100), 0));
+    await client.sync();
+    clock.advance(60_000);
+    expect([evictions(), held.requests.decide('another', 20_000, true)]).toEqual([0, 'refuse']);
+    clock.advance(2250);
+    expect([evictions(), held.requests.decide('another', 20_000, true)]).toEqual([1, 'admit']);
+  });
+
   it('is not read while the budget is full, and continues once it is not', async () => {
     const { clock, held, calls, send, free } = await connectToFull();
     await send(...start(1), headers(3));

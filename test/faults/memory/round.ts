@@ -139,7 +139,7 @@ class Trial {
     }, SAMPLE_MS);
     const noting = setInterval(() => members.map((member) => this.#noteUse(member)), NOTE_MS);
     try {
-      const leader = await this.#cluster.leader();
+      const leader = await this.#cluster.leader(RECOVERY_MS);
       await this.#fill(leader);
       const paused = this.#has('paused-follower') ? members.find((member) => member !== leader) : undefined;
       const slow = this.#has('slow-disk') ? pick(random, members) : undefined;
@@ -192,7 +192,7 @@ class Trial {
           if (status !== OK) throw new Error(`cannot write ${prefix}: ${status}`);
         }
       };
-      await Promise.all(Array.from({ length: Math.ceil(MIB / bytes) % 64 || 1 }, write));
+      await Promise.all(Array.from({ length: Math.ceil((2 * MIB) / bytes) }, write));
     }
   }
 

@@ -29,7 +29,7 @@ export class Uploads {
   begin(stream: Uploader, bytes: number): boolean {
     this.end(stream);
     // Clients interleave their streams, so a pause would also stop the messages that have a reservation.
-    const verdict = this.#gate.decide(bytes, this.#reserved.size === 0);
+    const verdict = this.#gate.decide(this.#connection, bytes, this.#reserved.size === 0);
     if (verdict === 'admit') this.#reserve(stream, bytes);
     else if (verdict === 'wait') this.#wait(stream, bytes);
     else stream.refuseUpload();

@@ -14,7 +14,7 @@ function rig(liveMib: number) {
     state.garbageBytes = 0;
     state.collections++;
   };
-  const { stop } = limitGarbage(clock, plan, { usedBytes, processBytes: usedBytes, collect });
+  const { close: stop } = limitGarbage(clock, plan, { usedBytes, processBytes: usedBytes, collect });
   clock.advance(1000);
   const allocate = (mib: number): void => {
     for (let i = 0; i < 4 * mib; i++) {
