@@ -23,6 +23,20 @@ export interface HttpResponse {
   readonly headers: Readonly<Record<string, string>>;
   /** An iterable is streamed. Its iterator is closed if the client disconnects. */
   readonly body: string | Uint8Array | AsyncIterable<string>;
+  /** Called while a streamed body is sent, with the bytes that the connection has just taken. */
+  readonly onProgress?: (bytes: number) => void;
+}
+
+/** The memory budget expects this much progress between two checks. */
+const PIECE_BYTES = 16 * 1024;
+
+/** Splits a part of a streamed body. Reports each piece as sent when the caller asks for the next. */
+export function* piecesOf(part: Uint8Array, onProgress: HttpResponse['onProgress']): Generator<Uint8Array> {
+  for (let at = 0; at < part.length; at += PIECE_BYTES) {
+    const piece = part.subarray(at, at + PIECE_BYTES);
+    yield piece;
+    onProgress?.(piece.length);
+  }
 }
 
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;

@@ -8,7 +8,8 @@ import { remoteOf } from '#core/base/ip-address.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { Refusals } from '#server/callers/refusals.ts';
 import { RequestQueue } from '#server/callers/request-queue.ts';
-import type { HttpHandler, HttpRequest } from './http-message.ts';
+import { piecesOf } from './http-message.ts';
+import type { HttpHandler, HttpRequest, HttpResponse } from './http-message.ts';
 import { parseTarget } from './http-target.ts';
 import { SafeHandler } from './safe-handler.ts';
 
@@ -153,22 +154,44 @@ export class HttpServer {
     } else {
       out.writeHead(status, headers);
       out.flushHeaders();
-      await this.#sendParts(request.path, out, body);
+      await this.#sendParts(request.path, out, body, response.onProgress);
     }
   }
 
-  async #sendParts(path: string, out: ServerResponse, parts: AsyncIterable<string>): Promise<void> {
+  async #sendParts(
+    path: string,
+    out: ServerResponse,
+    parts: AsyncIterable<string>,
+    onProgress: HttpResponse['onProgress'],
+  ): Promise<void> {
     try {
+      // Node would make a chunk of each piece. As in etcd, a part is one chunk: some clients parse each as a JSON value.
+      const isChunked = out.chunkedEncoding;
+      out.chunkedEncoding = false;
       for await (const part of parts) {
         if (out.destroyed) return;
-        if (!out.write(part)) await drained(out);
+        if (part !== '') await sendPart(out, part, isChunked, onProgress);
       }
+      out.chunkedEncoding = isChunked;
       out.end();
     } catch (error) {
       // Destroy the connection, so that the client can tell that the response is truncated.
       this.#handler.logFailure(path, error);
       out.destroy();
     }
+  }
+}
+
+async function sendPart(
+  out: ServerResponse,
+  part: string,
+  isChunked: boolean,
+  onProgress: HttpResponse['onProgress'],
+): Promise<void> {
+  const bytes = Buffer.from(isChunked ? `${Buffer.byteLength(part).toString(16)}\r\n${part}\r\n` : part);
+  for (const piece of piecesOf(bytes, onProgress)) {
+    if (out.destroyed) return;
+    if (!out.write(piece)) await drained(out);
   }
 }
 

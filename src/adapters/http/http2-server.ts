@@ -1,7 +1,7 @@
 /** Serves the HTTP endpoints over HTTP/2. The gRPC transports manage the connections and streams. */
 import type { Logger } from '#core/ports/logger.ts';
 import type { HttpExchange, HttpExchangeHandler } from '#server/callers/http-exchange.ts';
-import type { HttpHandler, HttpRequest, HttpResponse } from './http-message.ts';
+import { piecesOf, type HttpHandler, type HttpRequest, type HttpResponse } from './http-message.ts';
 import { parseTarget } from './http-target.ts';
 import { SafeHandler } from './safe-handler.ts';
 
@@ -20,7 +20,7 @@ export function overHttp2(handler: HttpHandler, logger: Logger): HttpExchangeHan
 }
 
 async function serve(handler: SafeHandler, exchange: HttpExchange, request: HttpRequest): Promise<void> {
-  const { status, headers, body } = await handler.handle(request);
+  const { status, headers, body, onProgress } = await handler.handle(request);
   const fields = fieldsOf(headers);
   const isHead = exchange.method === 'HEAD';
   if (typeof body === 'string' || body instanceof Uint8Array) {
@@ -32,7 +32,7 @@ async function serve(handler: SafeHandler, exchange: HttpExchange, request: Http
     exchange.end();
   } else {
     exchange.respond(status, fields, isHead);
-    await sendParts(exchange, body);
+    await sendParts(exchange, body, onProgress);
   }
 }
 
@@ -49,10 +49,14 @@ function fieldsOf(headers: HttpResponse['headers']): Record<string, string> {
 async function sendParts(
   exchange: HttpExchange,
   parts: Exclude<HttpResponse['body'], string | Uint8Array>,
+  onProgress: HttpResponse['onProgress'],
 ): Promise<void> {
   for await (const part of parts) {
     if (exchange.signal.aborted || exchange.method === 'HEAD') return;
-    await exchange.write(Buffer.from(part));
+    for (const piece of piecesOf(Buffer.from(part), onProgress)) {
+      if (exchange.signal.aborted) return;
+      await exchange.write(piece);
+    }
   }
   exchange.end();
 }

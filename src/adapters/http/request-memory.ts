@@ -10,7 +10,7 @@ export class RequestMemory implements Holder {
   #isOver = false;
   pendingBytes = 0;
   isPaused = false;
-  /** Set for the response of a large read: see Holder.admittedBytes. */
+  /** Set for the response of a large read, before the first changed(): see Holder.admittedBytes. */
   isAdmitted = false;
 
   /** `end` aborts the request. It is called when the budget evicts the request. */
@@ -37,6 +37,7 @@ export class RequestMemory implements Holder {
     if (this.#isOver) return;
     this.#heldBytes += byBytes;
     if (byBytes < 0) this.#releasedBytes -= byBytes;
+    if (this.isAdmitted) this.#budget.admittedChanged(byBytes);
     this.#budget.changed(byBytes);
   }
 
@@ -63,7 +64,7 @@ export class RequestMemory implements Holder {
     });
   }
 
-  /** Records that a part of the reserved body has arrived. */
+  /** Records that a part of the reserved body has arrived, or that a part of the response was sent. */
   noteProgress(bytes: number): void {
     this.#releasedBytes += bytes;
   }

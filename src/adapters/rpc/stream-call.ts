@@ -18,6 +18,7 @@ export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall
   #messages = 0;
   /** Size of the one request of a server-streaming call. */
   heldBytes = 0;
+  readonly isStreaming = true;
   #endLeaderWatch: (() => void) | undefined;
   #onMessage: ((message: Uint8Array) => void) | undefined;
   #onHalfClose: (() => void) | undefined;

@@ -150,6 +150,8 @@ export interface CallReceiver {
   drained(): void;
   /** Size of the request being processed, for the memory budget. */
   readonly heldBytes?: number;
+  /** Whether the call streams its responses, and so may stay open and idle for any time. */
+  readonly isStreaming?: boolean;
 }
 
 /** Accepts calls from transports. */

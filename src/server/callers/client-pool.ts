@@ -1,6 +1,6 @@
 /**
- * The memory plan's entry for clients. Connections and watches take from it for as long as they are open. The budget for
- * requests and responses gets what they leave, so a member serves either many clients or large requests.
+ * The memory plan's entry for clients. Connections, streaming calls and watches take from it for as long as they are open.
+ * The budget for requests and responses gets what they leave, so a member serves either many clients or large requests.
  */
 
 /** The budget's use may reach this multiple of its limit before requests are refused and connections closed. */
@@ -11,6 +11,8 @@ const BUDGET_SHARE_MIN = 1 / 4;
 const LARGE_WRITER_BYTES = 1024 ** 2;
 /** The share of the pool for such buffers. */
 const LARGE_WRITERS_SHARE = 1 / 8;
+/** Streaming calls may take this multiple of the budget's full size, so that they alone cannot exhaust the pool. */
+const STREAMS_FACTOR = 2;
 
 export class ClientPool {
   /** The present limit of the budget. */
@@ -19,6 +21,7 @@ export class ClientPool {
   readonly #budgetBytesMax: number;
   #connectionBytes = 0;
   #largeWriterBytes = 0;
+  #streamBytes = 0;
   #watchBytes = 0;
 
   constructor(budgetBytesMax: number, sizeBytes = Infinity) {
@@ -27,9 +30,9 @@ export class ClientPool {
     this.budgetBytes = budgetBytesMax;
   }
 
-  /** What connections and watches take. */
+  /** What connections, streaming calls and watches take. */
   get usedBytes(): number {
-    return this.#connectionBytes + this.#largeWriterBytes + this.#watchBytes;
+    return this.#connectionBytes + this.#largeWriterBytes + this.#streamBytes + this.#watchBytes;
   }
 
   get freeBytes(): number {
@@ -53,6 +56,19 @@ export class ClientPool {
 
   setWatchBytes(bytes: number): void {
     this.#watchBytes = bytes;
+    this.#resizeBudget();
+  }
+
+  /** Returns whether the pool takes a streaming call. If not, the call counts against the budget, which bounds floods. */
+  tryAddStream(bytes: number): boolean {
+    if (this.#streamBytes + bytes > STREAMS_FACTOR * this.#budgetBytesMax || this.isExhaustedForWatches) return false;
+    this.#streamBytes += bytes;
+    this.#resizeBudget();
+    return true;
+  }
+
+  removeStream(bytes: number): void {
+    this.#streamBytes -= bytes;
     this.#resizeBudget();
   }
 

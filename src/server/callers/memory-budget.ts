@@ -101,8 +101,9 @@ export class MemoryBudget {
   #otherBytes = 0;
   /** The part of #heldBytes that is pending requests. */
   #pendingBytes = 0;
-  /** The holders' admittedBytes and waitingBytes at the last check. */
+  /** The sum of the holders' admittedBytes. */
   #admittedBytes = 0;
+  /** The holders' waitingBytes at the last check. */
   #waitingBytes = 0;
   #turnoverBytes = 0;
   #isPolling = false;
@@ -143,7 +144,7 @@ export class MemoryBudget {
 
   /** clientBytes without the responses of large reads, so that one slow LIST does not hold up watches and key reads. */
   get unadmittedBytes(): number {
-    return this.clientBytes - this.#admittedBytes;
+    return this.clientBytes - (this.#admittedBytes - this.sharedAdmitted.excessBytes);
   }
 
   /** Throws if a response that takes `bytes` cannot be served, even while all other large reads wait. */
@@ -177,6 +178,11 @@ export class MemoryBudget {
   /** Records a change in a holder's pendingBytes. Call changed() as well. */
   pendingChanged(byBytes: number): void {
     this.#pendingBytes += byBytes;
+  }
+
+  /** Records a change in a holder's admittedBytes. Call changed() as well. */
+  admittedChanged(byBytes: number): void {
+    this.#admittedBytes += byBytes;
   }
 
   /** Like changed(), for memory that eviction cannot free. */
@@ -218,7 +224,6 @@ export class MemoryBudget {
     const partOf = (part: keyof Use) => (holder: Holder) => uses.get(holder)?.[part] ?? 0;
     const [unadmittedOf, admittedOf, pendingOf] = [partOf('unadmitted'), partOf('admitted'), partOf('pending')];
     const clientBytesOf = (holder: Holder): number => unadmittedOf(holder) + admittedOf(holder);
-    this.#admittedBytes = sum(uses.keys(), admittedOf);
     this.#waitingBytes = sum(uses.keys(), partOf('waiting'));
     const excessBytes = Math.min(
       this.clientBytes - this.max * EVICTION_TARGET_SHARE,
@@ -295,7 +300,6 @@ export class MemoryBudget {
   }
 
   #forget(): void {
-    this.#admittedBytes = 0;
     this.#waitingBytes = 0;
     for (const holder of this.#holders.keys()) this.join(holder);
   }

@@ -15,7 +15,7 @@ const WAITING_REQUEST_BYTES = 192 * 1024;
 const GUARANTEED_SHARE = 1 / 2;
 const WAITING_SHARE = 1 / 2;
 /** Longer than a stalled client may keep the memory, and shorter than the usual timeouts of requests and pings. */
-const WAIT_MS = 3000;
+export const WAIT_MS = 3000;
 const POLL_MS = 5;
 
 export interface GatedBudget {
@@ -51,6 +51,10 @@ export class RequestGate {
     this.#clock = clock;
   }
 
+  get nowMs(): number {
+    return this.#clock.monotonicMs();
+  }
+
   get waitingBytes(): number {
     return this.#waiting.size * WAITING_REQUEST_BYTES;
   }
@@ -78,8 +82,8 @@ export class RequestGate {
     return 'refuse';
   }
 
-  wait(request: WaitingRequest): void {
-    this.#waiting.set(request, this.#clock.monotonicMs() + WAIT_MS);
+  wait(request: WaitingRequest, waitMs = WAIT_MS): void {
+    this.#waiting.set(request, this.#clock.monotonicMs() + waitMs);
     this.#pollLater();
   }
 

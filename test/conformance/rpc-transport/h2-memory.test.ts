@@ -5,13 +5,17 @@ import { createServer, type TLSSocket } from 'node:tls';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
 import { BufferList, type TransportCall } from '#adapters/rpc/transport.ts';
+import { KeyReads } from '#server/api/key-reads.ts';
+import { SELF } from '#server/callers/caller.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
 import { Refusals } from '#server/callers/refusals.ts';
+import { JobRunner } from '#server/job-runner.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { waitFor } from '../../support/wait-for.ts';
 import { startEchoServer } from './echo-server.ts';
 import { F, FrameClient, T, block, data, field, frame, headers, message } from './frame-client.ts';
+import { connect as connectSession } from './raw-http2.ts';
 
 const BUDGET_BYTES = 100_000;
 
@@ -97,6 +101,65 @@ describe('a connection above the memory budget', () => {
   });
 });
 
+describe('idle streaming calls', () => {
+  async function open(path: string, count: number) {
+    const clock = new ManualClock();
+    const held = new MemoryBudget(clock, BUDGET_BYTES);
+    const server = await startEchoServer((options) => new H2Transport(options), { held, hasHttp: true });
+    const session = await connectSession(server.port);
+    onTestFinished(async () => {
+      session.destroy();
+      await server.stop(10);
+    });
+    session.on('error', () => {});
+    const isGrpc = path.startsWith('/t.');
+    for (let i = 0; i < count; i++) {
+      const stream = session.request({
+        ':method': 'POST',
+        ':path': path,
+        ...(isGrpc && { 'content-type': 'application/grpc' }),
+      });
+      stream.on('error', () => {}).resume();
+      if (isGrpc) stream.write(message(Buffer.of(1)));
+      await new Promise((resolve) => stream.once('data', resolve));
+    }
+    held.addWaiters(() => ['another']);
+    clock.advance(60_000);
+    return { held, session };
+  }
+
+  it.each([
+    ['/t.Echo/Chat', 80],
+    ['/idle', 20],
+  ])('of %s take from the pool, leave the budget free and are not evicted', async (path, count) => {
+    const { held, session } = await open(path, count);
+    expect([held.refusals.count('memory'), held.total]).toEqual([0, 0]);
+    expect(held.pool.usedBytes).toBeGreaterThan(held.ceilingBytes);
+    session.destroy();
+    await waitFor(() => expect(held.pool.usedBytes).toBe(0), 2);
+  });
+
+  it('are still bounded in a flood', async () => {
+    const { held } = await open('/t.Echo/Chat', 200);
+    expect([held.refusals.count('memory'), held.total, held.pool.usedBytes]).toEqual([1, 0, 0]);
+  });
+});
+
+it('an unread large response holds up no key read, even before the first check of the budget', async () => {
+  const { clock, held, calls, client, send } = await connect();
+  const reads = new KeyReads(new JobRunner(clock, () => false), held, clock);
+  await send(headers(1), data(1));
+  await send(headers(3), data(3));
+  const range = Buffer.alloc(10 * BUDGET_BYTES);
+  for (const call of calls) call.sendUnary(new BufferList([range], true));
+  expect([held.isFull, reads.admit(SELF, 10_000), reads.admit(SELF, 70_000)]).toEqual([true, true, true]);
+  await client.sync();
+  expect(held.unadmittedBytes).toBeGreaterThan(0);
+  expect(held.unadmittedBytes).toBeLessThan(10_000);
+  client.socket.destroy();
+  await waitFor(() => expect([held.total, held.unadmittedBytes]).toEqual([0, 0]), 2);
+});
+
 describe('a buffer that many streams have queued', () => {
   it.each([
     ['an event', false],
@@ -175,6 +238,18 @@ describe('a large request', () => {
     await client.end(1);
     await client.sync();
     expect([held.refusals.count('pending-requests'), evictions(), held.clientBytes]).toEqual([1, 0, 0]);
+  });
+
+  it('delays the calls behind it by 3 s in all, however many more follow it', async () => {
+    const { clock, held, calls, client, send } = await connectToFull();
+    await send(...start(1), ...start(3), ...start(5), headers(7));
+    clock.advance(3010);
+    await waitFor(() => expect(calls).toHaveLength(4), 2);
+    await client.sync();
+    expect([held.refusals.count('pending-requests'), held.requests.waitingBytes]).toEqual([3, 0]);
+    clock.advance(3000);
+    await send(...start(9));
+    expect(held.requests.waitingBytes).toBeGreaterThan(0);
   });
 
   it('is refused at the ceiling without a wait, which would stop another upload of its connection', async () => {

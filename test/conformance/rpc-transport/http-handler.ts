@@ -20,6 +20,8 @@ export function httpHandler(state: HttpState): HttpHandler {
         return { status: 200, headers: {}, body: parts(Number(request.query.get('count'))) };
       case '/never':
         return new Promise<HttpResponse>(() => {});
+      case '/idle':
+        return { status: 200, headers: {}, body: idle() };
       case '/bug':
         throw new TypeError('a bug');
       case '/headers':
@@ -38,4 +40,9 @@ async function sizeOf(request: HttpRequest): Promise<number> {
 
 async function* parts(count: number): AsyncGenerator<string> {
   for (let i = 0; i < count; i++) yield `${i}\n`.repeat(1000);
+}
+
+async function* idle(): AsyncGenerator<string> {
+  yield 'created\n';
+  await new Promise(() => {});
 }

@@ -57,6 +57,11 @@ interface Route {
   readonly responseStream: boolean;
 }
 
+/** The memory of the large message that a streamed response is sending. */
+interface Sending {
+  held?: RequestMemory;
+}
+
 export class JsonGateway {
   readonly #calls: GatewayCalls;
   readonly #routes: ReadonlyMap<string, Route>;
@@ -152,7 +157,8 @@ export class JsonGateway {
       const chars = segments.reduce((sum, segment) => sum + segment.length, 0);
       body = chars <= SHORT_RESPONSE_CHARS ? segments.join('') : inChunks(segments, held);
       held.changed(chars - held.heldBytes);
-      return { status: 200, headers: OK_HEADERS, body };
+      if (typeof body === 'string') return { status: 200, headers: OK_HEADERS, body };
+      return { status: 200, headers: OK_HEADERS, body, onProgress: (bytes) => held.noteProgress(bytes) };
     } finally {
       if (typeof body !== 'object') held.over();
     }
@@ -161,8 +167,11 @@ export class JsonGateway {
   /** Resolves once the first message arrives, or when the call ends without one. */
   async #streamResponse(route: Route, request: HttpRequest, call: GatewayCall): Promise<HttpResponse> {
     const first = await call.next();
-    if (first !== undefined)
-      return { status: 200, headers: OK_HEADERS, body: this.#results(route, request, call, first) };
+    if (first !== undefined) {
+      const sending: Sending = {};
+      const body = this.#results(route, request, call, first, sending);
+      return { status: 200, headers: OK_HEADERS, body, onProgress: (bytes) => sending.held?.noteProgress(bytes) };
+    }
     const status = call.status ?? UNKNOWN;
     if (status.code === 0) return { status: 200, headers: {}, body: nothing() };
     return { ...headOf(status), body: only(errorLine(status)) };
@@ -174,21 +183,21 @@ export class JsonGateway {
     request: HttpRequest,
     call: GatewayCall,
     first: ResponseMessage,
+    sending: Sending,
   ): AsyncGenerator<string> {
-    let held: RequestMemory | undefined;
     try {
       for (let message: ResponseMessage | undefined = first; message !== undefined; message = await call.next()) {
         if (message.length > SMALL_RESPONSE_BYTES) {
-          held = new RequestMemory(this.#held, () => request.abort());
-          if (!(await this.#printGate.reserve(held, message.length, request.signal))) return;
+          sending.held = new RequestMemory(this.#held, () => request.abort());
+          if (!(await this.#printGate.reserve(sending.held, message.length, request.signal))) return;
         }
         yield `{"result":${streamPrinter.print(route.response, joined(message))}}\n`;
-        held?.over();
+        sending.held?.over();
       }
       const { status } = call;
       if (status !== undefined && status.code !== 0) yield errorLine(status);
     } finally {
-      held?.over();
+      sending.held?.over();
       call.cancel();
     }
   }

@@ -10,7 +10,7 @@ import { TLSSocket } from 'node:tls';
 import { WebSocketServer, type WebSocket } from 'ws';
 import type { MemoryBudget } from '#server/callers/memory-budget.ts';
 import { RequestMemory } from '../request-memory.ts';
-import type { HttpRequest, HttpResponse } from '../http-message.ts';
+import { piecesOf, type HttpRequest, type HttpResponse } from '../http-message.ts';
 import { parseTarget } from '../http-target.ts';
 import type { JsonGateway } from './gateway.ts';
 import { JsonScanner } from './json-scanner.ts';
@@ -61,10 +61,10 @@ export class WebSocketGateway {
     const held = new RequestMemory(this.#held, () => client.terminate());
     const request = this.#requestOf(message, client, gone.signal, held);
     try {
-      const { body } = await this.#gateway.handle(request);
+      const { body, onProgress } = await this.#gateway.handle(request);
       for await (const line of linesOf(body)) {
         if (gone.signal.aborted) break;
-        await send(client, line);
+        await send(client, line, onProgress);
       }
       client.close();
     } catch {
@@ -151,6 +151,12 @@ async function* linesOf(body: HttpResponse['body']): AsyncGenerator<string> {
 }
 
 /** Resolves when the line is written to the socket or the client is gone. */
-function send(client: WebSocket, line: string): Promise<void> {
-  return new Promise((resolve) => client.send(line, () => resolve()));
+async function send(client: WebSocket, line: string, onProgress: HttpResponse['onProgress']): Promise<void> {
+  const bytes = Buffer.from(line);
+  let leftBytes = bytes.length;
+  for (const piece of piecesOf(bytes, onProgress)) {
+    if (client.readyState !== client.OPEN) return;
+    leftBytes -= piece.length;
+    await new Promise((resolve) => client.send(piece, { binary: false, fin: leftBytes === 0 }, resolve));
+  }
 }

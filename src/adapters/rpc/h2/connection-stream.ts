@@ -40,7 +40,7 @@ export interface StreamOwner {
   readonly scheduler: SendScheduler;
   readonly receiveWindow: ReceiveWindow;
   readonly uploads: Uploads;
-  readonly budget: Pick<MemoryBudget, 'shared' | 'sharedAdmitted'>;
+  readonly budget: Pick<MemoryBudget, 'pool' | 'shared' | 'sharedAdmitted' | 'admittedChanged'>;
   readonly maxReceiveBytes: number;
   /** Whether the connection's send window and the socket can take `bytes` now. */
   mayWrite(bytes: number): boolean;

@@ -53,13 +53,17 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
   #isAboveMark = false;
   /** Memory use last reported to the connection. */
   #reportedBytes: number;
-  readonly #baseBytes: number;
+  /** The stream's own memory. It counts either against the budget or against the pool. */
+  #baseBytes: number;
+  #pooledBytes = 0;
   /** The request's size as last reported to the receive window. */
   #pendingBytes = 0;
   /** Memory reserved for the incomplete message. */
   #uploadBytes = 0;
   /** Whether the response comes from a large read. */
   #isAdmitted = false;
+  /** admittedBytes as last reported to the budget. */
+  #reportedAdmittedBytes = 0;
 
   constructor(owner: StreamOwner, id: number, headers: RequestHeaders, sendWindow: number) {
     this.#owner = owner;
@@ -75,7 +79,13 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
 
   /** Attaches the receiver, unless the call already ended while it was being opened. */
   start(receiver: CallReceiver): void {
-    if (!this.#isOver) this.#receiver = receiver;
+    if (this.#isOver) return;
+    this.#receiver = receiver;
+    // Waiting frees nothing of an idle stream, so it must not fill the budget.
+    if (receiver.isStreaming !== true || !this.#owner.budget.pool.tryAddStream(this.#baseBytes)) return;
+    this.#pooledBytes = this.#baseBytes;
+    this.#baseBytes = 0;
+    this.#account();
   }
 
   get isRemoteClosed(): boolean {
@@ -337,6 +347,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
     const requestBytes = this.#receiver?.heldBytes ?? 0;
     // Until the client ends the stream, the request waits for the client and not for the server.
     this.#setPending(this.#isRemoteClosed ? requestBytes : 0);
+    this.#setAdmitted(this.admittedBytes);
     const inboundBytes = this.#inbound?.heldBytes(this.#uploadBytes) ?? 0;
     const held = this.#baseBytes + inboundBytes + this.backlogBytes + requestBytes;
     if (held === this.#reportedBytes) return;
@@ -350,6 +361,12 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
     this.#pendingBytes = bytes;
   }
 
+  #setAdmitted(bytes: number): void {
+    if (bytes === this.#reportedAdmittedBytes) return;
+    this.#owner.budget.admittedChanged(bytes - this.#reportedAdmittedBytes);
+    this.#reportedAdmittedBytes = bytes;
+  }
+
   #finish(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -359,6 +376,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
     this.#owner.memoryChanged(-this.#reportedBytes);
     this.#reportedBytes = 0;
     this.#setPending(0);
+    this.#setAdmitted(0);
+    if (this.#pooledBytes > 0) this.#owner.budget.pool.removeStream(this.#pooledBytes);
     this.#owner.over(this);
   }
 }

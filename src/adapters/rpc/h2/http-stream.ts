@@ -32,7 +32,9 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
   #isRemoteClosed = false;
   #isOver = false;
   #onDrained: (() => void) | undefined;
-  readonly #baseBytes: number;
+  /** The stream's own memory. It counts either against the budget or against the pool. */
+  #baseBytes: number;
+  #pooledBytes = 0;
   /** Memory use last reported to the connection. */
   #reportedBytes: number;
 
@@ -119,6 +121,15 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     if (this.#isOver || this.#isResponseComplete) return;
     this.#writeHead(status, headers, isEnd);
     if (isEnd) this.#onLastFrame();
+    else if (headers['content-length'] === undefined) this.#moveToPool();
+  }
+
+  /** A streamed response may stay idle for any time, so its stream must not fill the budget. */
+  #moveToPool(): void {
+    if (!this.#owner.budget.pool.tryAddStream(this.#baseBytes)) return;
+    this.#pooledBytes += this.#baseBytes;
+    this.#baseBytes = 0;
+    this.#account();
   }
 
   write(part: Uint8Array): Promise<void> | undefined {
@@ -228,6 +239,8 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     this.#outbound.clear();
     this.#body.break();
     this.#owner.memoryChanged(-this.#reportedBytes);
+    this.#owner.budget.pool.removeStream(this.#pooledBytes);
+    this.#pooledBytes = 0;
     this.#owner.over(this);
     this.#drained();
   }

@@ -1,5 +1,5 @@
 /** The memory reservations of a connection's incomplete request messages: see RequestGate. */
-import type { RequestGate } from '#server/callers/request-gate.ts';
+import { WAIT_MS, type RequestGate } from '#server/callers/request-gate.ts';
 
 /** A stream that receives a large message. */
 export interface Uploader {
@@ -17,6 +17,10 @@ export class Uploads {
   readonly #connection: unknown;
   readonly #pauseReading: () => () => void;
   readonly #reserved = new Map<Uploader, number>();
+  /** The stream that waited last, when it stopped waiting, and how much longer the messages behind it may wait. */
+  #lastWait: { readonly stream: Uploader; readonly endMs: number; readonly leftMs: number } | undefined;
+  /** After a wait has timed out, the connection is read without a pause until this time. */
+  #readUntilMs = -Infinity;
 
   /** `pauseReading` returns the function that resumes. */
   constructor(gate: RequestGate, connection: unknown, pauseReading: () => () => void) {
@@ -29,7 +33,8 @@ export class Uploads {
   begin(stream: Uploader, bytes: number): boolean {
     this.end(stream);
     // Clients interleave their streams, so a pause would also stop the messages that have a reservation.
-    const verdict = this.#gate.decide(this.#connection, bytes, this.#reserved.size === 0);
+    const mayWait = this.#reserved.size === 0 && this.#gate.nowMs >= this.#readUntilMs;
+    const verdict = this.#gate.decide(this.#connection, bytes, mayWait);
     if (verdict === 'admit') this.#reserve(stream, bytes);
     else if (verdict === 'wait') this.#wait(stream, bytes);
     else stream.refuseUpload();
@@ -49,19 +54,32 @@ export class Uploads {
     stream.setUploadBytes(bytes);
   }
 
+  /**
+   * Messages that follow each other share one WAIT_MS, because a renewal or a ping may be behind all of them. A client
+   * that sends its next message only after the response has nothing queued, so its time starts anew.
+   */
+  #waitMs(nowMs: number): number {
+    const last = this.#lastWait;
+    return last === undefined || last.stream.isOver || nowMs - last.endMs >= WAIT_MS ? WAIT_MS : last.leftMs;
+  }
+
   #wait(stream: Uploader, bytes: number): void {
     const resume = this.#pauseReading();
     this.isPaused = true;
-    this.#gate.wait({
-      bytes,
-      connection: this.#connection,
-      isGone: () => stream.isOver,
-      done: (isAdmitted) => {
-        if (isAdmitted) this.#reserve(stream, bytes);
-        else if (!stream.isOver) stream.refuseUpload();
-        this.isPaused = false;
-        resume();
-      },
-    });
+    const beganMs = this.#gate.nowMs;
+    const waitMs = this.#waitMs(beganMs);
+    const done = (isAdmitted: boolean): void => {
+      const endMs = this.#gate.nowMs;
+      this.#lastWait = { stream, endMs, leftMs: waitMs - (endMs - beganMs) };
+      if (isAdmitted) this.#reserve(stream, bytes);
+      else if (!stream.isOver) {
+        this.#readUntilMs = endMs + WAIT_MS;
+        // The message is now admitted up to the ceiling, like any other that cannot wait.
+        this.begin(stream, bytes);
+      }
+      this.isPaused = false;
+      resume();
+    };
+    this.#gate.wait({ bytes, connection: this.#connection, isGone: () => stream.isOver, done }, waitMs);
   }
 }

@@ -30,6 +30,25 @@ async function serve(
 }
 
 describe('HttpServer', () => {
+  it('reports progress within a long part, and sends the part as one chunk', async () => {
+    const long = 'ü'.repeat(20_000);
+    async function* body(): AsyncGenerator<string> {
+      yield* ['a', long, 'b'];
+    }
+    const progress: number[] = [];
+    const { url } = await serve(() => ({
+      status: 200,
+      headers: {},
+      body: body(),
+      onProgress: (bytes) => void progress.push(bytes),
+    }));
+    const socket = net.connect(Number(new URL(url).port), '127.0.0.1');
+    socket.write('GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n');
+    const wire = Buffer.concat(await socket.toArray()).toString();
+    expect(wire.slice(wire.indexOf('\r\n\r\n') + 4)).toBe(`1\r\na\r\n9c40\r\n${long}\r\n1\r\nb\r\n0\r\n\r\n`);
+    expect(progress).toEqual([6, 16_384, 16_384, 7240, 6]);
+  });
+
   it('passes method, path, query and headers to the handler, and sends its response', async () => {
     const { url } = await serve((request) => ({
       status: 203,

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { RequestMemory } from '#adapters/http/request-memory.ts';
 import { KeyReads } from '#server/api/key-reads.ts';
 import { type Caller, SELF } from '#server/callers/caller.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
@@ -45,10 +46,10 @@ test('a large read waits until clients have read their responses, and a small on
   expect(await response).toEqual([new Uint8Array(1)]);
 });
 
-test('the unread response of a large range does not hold up reads of single keys', async () => {
-  const { budget, reads, advance } = rig();
-  budget.join({ heldBytes: 50 * MIB, admittedBytes: 50 * MIB, releasedBytes: 0, evict: () => {} });
-  budget.changed(50 * MIB);
-  await advance(250);
+test('the unread response of a large range does not hold up reads of single keys', () => {
+  const { budget, reads } = rig();
+  const response = new RequestMemory(budget, () => {});
+  response.isAdmitted = true;
+  response.changed(50 * MIB);
   expect(reads.admit(callerOf('a'), MIB)).toBe(true);
 });

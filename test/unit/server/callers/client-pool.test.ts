@@ -27,3 +27,13 @@ test('half of the memory for large writers is kept for preferred ones', () => {
   pool.removeLargeWriter();
   expect([pool.usedBytes, pool.tryAddLargeWriter(true)]).toEqual([3 * MIB, true]);
 });
+
+test('streaming calls shrink the budget, and cannot exhaust the pool alone', () => {
+  const pool = new ClientPool(32 * MIB, 128 * MIB);
+  expect([pool.tryAddStream(64 * MIB), pool.tryAddStream(1), pool.isExhausted]).toEqual([true, false, false]);
+  pool.connectionsChanged(32 * MIB);
+  expect(pool.budgetBytes).toBe(16 * MIB);
+  pool.removeStream(64 * MIB);
+  pool.connectionsChanged(90 * MIB);
+  expect(pool.tryAddStream(1)).toBe(false);
+});

@@ -3,9 +3,9 @@ import { queryObjects } from 'node:v8';
 import { expect, test } from 'vitest';
 import { JsonGateway } from '#adapters/http/gateway/gateway.ts';
 import type { GatewayTransportCall } from '#adapters/http/gateway/ports.ts';
-import type { HttpResponse } from '#adapters/http/http-message.ts';
-import { encodeKeyValue } from '#core/gen/mvccpb.ts';
-import { encodeRangeResponse } from '#core/gen/rpc.ts';
+import { piecesOf, type HttpResponse } from '#adapters/http/http-message.ts';
+import { encodeEvent, encodeKeyValue } from '#core/gen/mvccpb.ts';
+import { encodeRangeResponse, encodeWatchResponse } from '#core/gen/rpc.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 
@@ -46,7 +46,7 @@ function rig(callsMax: number) {
       clock.advance(5);
     }
   };
-  return { budget, put, next };
+  return { clock, budget, put, next };
 }
 
 test('a call that has waited for a slot leaves no abort signal behind', async () => {
@@ -96,3 +96,26 @@ test('a response is refused if it does not fit into the memory as JSON', async (
   (await next()).sendUnary({ segments: [new Uint8Array(5 * MIB)], length: 5 * MIB });
   expect(await response).toMatchObject({ status: 429, body: expect.stringContaining('does not fit') });
 });
+
+test.each(['/v3/watch', '/v3/kv/range'])(
+  'a client of %s is evicted only once it stops reading a large value',
+  async (path) => {
+    const { clock, budget, put, next } = rig(1);
+    const kv = encodeKeyValue({ value: new Uint8Array(4 * MIB) });
+    const response = put(4, path);
+    const call = await next();
+    if (path === '/v3/watch') call.sendMessage(encodeWatchResponse({ events: [encodeEvent({ kv })] }));
+    else call.sendUnary(encodeRangeResponse({ kvs: [kv] }));
+    const { body, onProgress } = await response;
+    const part = await (body as AsyncGenerator<string, string>).next();
+    budget.addWaiters(() => ['another']);
+    const pieces = piecesOf(Buffer.from(part.value), onProgress);
+    for (let i = 0; i < 40; i++) {
+      pieces.next();
+      clock.advance(250);
+    }
+    expect([budget.isFull, budget.refusals.count('memory')]).toEqual([true, 0]);
+    clock.advance(2250);
+    expect(budget.refusals.count('memory')).toBe(1);
+  },
+);
