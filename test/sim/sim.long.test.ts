@@ -93,6 +93,7 @@ describe('simulator', () => {
     [928_664, 'an emptied joiner does not elect a voter that missed an addition'],
     [934_176, 'a member below its vote floor makes a member that bootstrapped again stop'],
     [935_181, 'a member lowers its vote floor when the other of two voters has lost its data'],
+    [939_063, 'an initial member does not wait for a voter whose removal only it has applied'],
   ])('regression seed %d violates no invariant: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });

@@ -58,6 +58,7 @@ export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberSta
   const streams = new StreamQueries({ memberId, runId: Math.floor(clock.wallMs()), transport });
   const admission = peerAdmission(state, {
     appliedIndex: () => raft.appliedIndex,
+    members: () => cluster.members(),
     hash: () => jobs.run(store.hashKvJob(0)),
     calls,
     streams,

@@ -41,6 +41,8 @@ export interface DataLossCheckDeps {
   readonly clock: Clock;
   /** Set for a member that joins a running cluster: the response in which it found itself. */
   readonly joined?: PeerMembers | undefined;
+  /** What an initial member has applied in this run. It may be ahead of all peers that remain. */
+  readonly applied?: (() => KnownMembers) | undefined;
   /** The member has passed the check and runs, so the peers may list its client URLs. Only the vote floor is wanted. */
   readonly isRepeated?: boolean;
 }
@@ -144,8 +146,12 @@ export class DataLossCheck {
 
   /** Only the newest lists count: a voter that was removed would be waited for in vain. */
   #voterLists(responses: readonly KnownMembers[]): readonly (readonly Member[])[] {
-    const { memberId, joined } = this.#deps;
-    if (joined === undefined) return newest(responses).map(({ members }) => votersAmong(members));
+    const { memberId, joined, applied } = this.#deps;
+    if (joined === undefined) {
+      const own = applied?.();
+      const known = own === undefined || own.members.length === 0 ? responses : [...responses, own];
+      return newest(known).map(({ members }) => votersAmong(members));
+    }
     const current = newest(responses.filter(({ members }) => members.some(({ id }) => id === memberId)));
     const lists = current.length > 0 ? current.map(({ members }) => members) : [joined.members];
     // A learner counts as a voter: the peers that respond may have missed its promotion.

@@ -14,6 +14,7 @@
 import { isEtcdError } from '#core/base/etcd-error.ts';
 import type { Message } from '#core/gen/raftpb.ts';
 import { MessageType } from '#core/gen/raftpb.ts';
+import type { Member } from '#core/membership/member.ts';
 import type { HashKv } from '#core/mvcc/hash-kv.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
@@ -34,6 +35,8 @@ export interface PeerAdmissionDeps {
   /** Whether this member has never seen a leader. If so, a peer that lists its client URLs proves an earlier run. */
   readonly hasNeverSeenLeader: boolean;
   readonly appliedIndex: () => number;
+  /** The members that this member has applied. */
+  readonly members?: () => readonly Member[];
   /** Whether this member has applied an entry beyond its initial state. */
   readonly isOver: () => boolean;
   /** Hashes all of this member's data. */
@@ -85,7 +88,10 @@ export class PeerAdmission {
 
   constructor(deps: PeerAdmissionDeps) {
     this.#deps = deps;
-    this.#dataLossCheck = new DataLossCheck(deps);
+    this.#dataLossCheck = new DataLossCheck({
+      ...deps,
+      applied: () => ({ members: deps.members?.() ?? [], progress: { appliedIndex: deps.appliedIndex(), logTerm: 0 } }),
+    });
     this.#isNew = !deps.hasNeverSeenLeader;
     for (const id of deps.others.keys()) {
       this.#others.set(id, { isAdmitted: false, held: [], comparison: undefined, nextMs: 0 });
