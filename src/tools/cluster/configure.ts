@@ -190,12 +190,17 @@ class Configure {
     const restarts = runs || interrupted !== undefined;
     const previous = interrupted?.previous ?? this.#files();
     let state: Configured['state'] = 'stored';
+    let isRewritten = false;
     const write = (): void => {
+      isRewritten = change.files.config !== this.#files().config;
       if (restarts) this.#record({ config: change.files.config, previous });
       this.#writeKey(change.settings);
       this.#write(change.files);
     };
-    const restart = async (): Promise<void> => void (state = await this.#restartOrReturn(previous));
+    const restart = async (): Promise<void> => {
+      await this.#restart(isRewritten);
+      state = await this.#awaitOrReturn(previous, isStale && host.layout.pod !== undefined ? change.shown : {});
+    };
     const wait = { name: 'Wait until the member can stop', run: () => this.#awaitCanStop(allowsDowntime) };
     await runSteps(this.#context, `Changing the settings of ${machine.name}.`, [
       ...(change.affectsBackup ? [{ name: 'Check the backup destination', run: () => this.#checkBackup(change) }] : []),
@@ -237,19 +242,19 @@ class Configure {
     }
   }
 
-  async #restartOrReturn(previous: ConfigFiles): Promise<'serving' | 'waiting'> {
+  async #awaitOrReturn(previous: ConfigFiles, expected: ShownSettings): Promise<'serving' | 'waiting'> {
     const { host, report } = this.#context;
-    await this.#restart();
     try {
-      const state = await this.#awaitStart();
+      const state = await this.#awaitStart(expected);
       this.#record(undefined);
       return state;
     } catch (error) {
       report.say('Returning to the old settings.');
+      const isRewritten = previous.config !== this.#files().config;
       this.#write(previous);
       this.#record({ config: previous.config, previous });
-      await this.#restart();
-      const outcome = await this.#awaitStart().then((state) => `the member is ${state}`, messageOf);
+      await this.#restart(isRewritten);
+      const outcome = await this.#awaitStart({}).then((state) => `the member is ${state}`, messageOf);
       this.#record(undefined);
       throw new Error(
         `the new settings failed (${messageOf(error)}): ${host.logHint}. The old ones are back: ${outcome}`,
@@ -258,18 +263,22 @@ class Configure {
     }
   }
 
-  async #restart(): Promise<void> {
+  /** The kubelet replaces a pod by itself only if the manifest has changed. */
+  async #restart(isRewritten: boolean): Promise<void> {
     const { host } = this.#context;
-    if (host.isCurrent === undefined) await host.pause(this.#installed.config.dataDir);
+    if (host.isCurrent === undefined || !isRewritten) await host.pause(this.#installed.config.dataDir);
     host.resume();
   }
 
-  #awaitStart(): Promise<'serving' | 'waiting'> {
+  /** `expected`: the settings by which the new process differs from the old one. */
+  #awaitStart(expected: ShownSettings): Promise<'serving' | 'waiting'> {
     return retry(this.#context, async () => {
       if (this.#context.host.isFailing()) throw new Refusal('the member exits at each start');
       if (this.#context.host.isCurrent?.() === false) throw new Error('the member has not been restarted');
       const view = await this.#observe().catch(() => undefined);
       const self = view && findMember(view, this.#installed);
+      const stale = self === undefined ? [] : differingNames(expected, self);
+      if (stale.length > 0) throw new Error(`the member still runs with another ${stale.join(', ')}`);
       if (self?.state !== undefined && (self.state.isServing || self.isLearner)) return 'serving';
       if (!(await acceptsConnections(this.#installed.peerUrl))) throw new Error('the member does not run');
       if (view?.hasQuorum !== true && !(await this.#expectsQuorum())) return 'waiting';

@@ -62,6 +62,8 @@ export interface Host {
   isFailing(): boolean;
   /** Only on a host that restarts the member by itself when its configuration changes: whether it has done so. */
   isCurrent?(): boolean;
+  /** Only on such a host: whether it may start the member at any time, as after a back-off. */
+  mayStart?(): boolean;
   /** undefined if that is unknown. */
   isClockSynchronized(): boolean | undefined;
 }

@@ -333,7 +333,8 @@ async function whileStopped<T>(
       ...(unfinishedRecovery(setup)?.voters ?? []),
       ...views.flatMap((view) => votersOf(view).map(listedOf)),
     ];
-    if (installed && (await requireNoQuorum(context, installed, 'check `quorate members` and `quorate certs`'))) {
+    const advice = 'check `quorate members` and `quorate certs`';
+    if (installed && ((await requireNoQuorum(context, installed, advice)) || host.mayStart?.() === true)) {
       report.say("Stopping this machine's member, which has no quorum, to read its directory.");
       writeRecord(host.layout, { ...record, paused: listed });
       await host.pause(dataDir);

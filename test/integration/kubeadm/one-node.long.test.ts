@@ -109,6 +109,26 @@ describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 
     expect(await writer.expectNoLoss()).toBeGreaterThan(10);
   });
 
+  test('configure restarts the pod for a new key, and recover stops a pod that is between two starts', async () => {
+    const { nodes, writer, work } = await startCluster(1);
+    const [cp1] = nodes;
+    await cp1.run(...cp1.adopt, ...APPLY);
+    await cp1.run('configure', '--backup-to', `file://${join(work, 'backup')}`, '--allow-downtime');
+    const starts = cp1.kubelet.starts.get('etcd') ?? 0;
+    cp1.write(KEY, '0123456789abcdef'.repeat(4));
+    expect(await cp1.run('configure', '--allow-downtime')).toContain('serves with the new settings');
+    expect(cp1.kubelet.starts.get('etcd')).toBe(starts + 1);
+    expect(await cp1.run('configure')).toContain('has these settings already');
+    await writer.expectNoLoss();
+
+    const { manifest } = cp1;
+    cp1.kubelet.isRunning = false;
+    await cp1.kubelet.stopMember('SIGTERM');
+    const rehearsal = await cp1.attempt(['recover', '--from', cp1.path('var/lib/etcd')]);
+    expect(rehearsal.error).toMatch(/Stopping this machine's member[^]*Starting this machine's member again/);
+    expect(cp1.manifest).toBe(manifest);
+  });
+
   test('adopt needs the kubelet and installs later images, and an etcd that cannot start leaves quorate in place', async () => {
     const { nodes, writer } = await startCluster(1);
     const [cp1] = nodes;

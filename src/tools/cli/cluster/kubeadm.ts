@@ -176,8 +176,16 @@ export async function recordSettings(
       return outcome('waiting', `${next}${withKey}. kubeadm-config waits for ${[...remaining].join(', ')}.`);
     }
     // The API server may have lost its connection to the member.
-    const isChanged = await retry(context, () => Promise.resolve(new KubeadmConfig(node).useSettings(names).save()));
-    return outcome(isChanged ? 'updated' : 'current', 'kubeadm-config has these settings, so kubeadm keeps them.');
+    const { isChanged, omitted } = await retry(context, () => {
+      const config = new KubeadmConfig(node).useSettings(names);
+      return Promise.resolve({ isChanged: config.save(), omitted: config.omittedSecrets.join(', ') });
+    });
+    return outcome(
+      isChanged ? 'updated' : 'current',
+      omitted === ''
+        ? 'kubeadm-config has these settings, so kubeadm keeps them.'
+        : `kubeadm-config has these settings, but no secrets: give kubeadm a patch that sets ${omitted}.`,
+    );
   } catch (error) {
     context.report.warn(`kubeadm-config is not updated: ${messageOf(error)}`);
     return outcome('failed', 'Run this command again once the API serves: until then, kubeadm may undo this.');

@@ -50,24 +50,30 @@ interface Plan {
 
 export async function adopt(context: NodeContext, request: SwitchRequest, choice: ImageChoice): Promise<Switched> {
   const member = new NodeMember(context);
-  const plan = resumption(member, 'adopt', choice.isNamed ? choice.image : undefined);
+  const plan = resumption(member, request, 'adopt', choice.isNamed ? choice.image : undefined);
   return execute(member, plan ?? (await planAdoption(member, request, choice)), request);
 }
 
 /** `image` replaces the etcd image that the node ran before. */
 export async function revert(context: NodeContext, request: SwitchRequest, image?: string): Promise<Switched> {
   const member = new NodeMember(context);
-  return execute(member, resumption(member, 'revert', image) ?? (await planReversion(member, request, image)), request);
+  const plan = resumption(member, request, 'revert', image);
+  return execute(member, plan ?? (await planReversion(member, request, image)), request);
 }
 
-function resumption(member: NodeMember, command: Switch['command'], wanted: string | undefined): Plan | undefined {
+function resumption(
+  member: NodeMember,
+  { allowsDowntime }: SwitchRequest,
+  command: Switch['command'],
+  wanted: string | undefined,
+): Plan | undefined {
   const { node } = member.context.host;
   const unfinished = unfinishedSwitch(node);
   const image = unfinished && new Manifest(unfinished.to.manifest).image;
   if (unfinished?.command === command && image !== undefined && (wanted ?? image) === image) {
     const switcher = new Switcher(member, unfinished);
     member.context.report.say(`An earlier \`quorate ${command}\` was interrupted.`);
-    return { command, image, changes: [], steps: switcher.steps(), switcher };
+    return { command, image, changes: [], steps: switcher.steps(allowsDowntime), switcher };
   }
   if (!node.isStopped) return undefined;
   // A member that was declared gone in a recovery must not start again.
@@ -208,7 +214,11 @@ async function planSwitch(
   return {
     ...base,
     changes: differences(new Manifest(from.manifest), new Manifest(to.manifest)),
-    steps: [...(first === undefined ? [] : [first]), ...switcher.preparation(allowsDowntime), ...switcher.steps()],
+    steps: [
+      ...(first === undefined ? [] : [first]),
+      ...switcher.preparation(allowsDowntime),
+      ...switcher.steps(allowsDowntime),
+    ],
     switcher,
   };
 }

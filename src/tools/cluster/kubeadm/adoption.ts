@@ -6,6 +6,7 @@ import { findOwnDatabase } from '#member/migrate/own-database.ts';
 import type { MemberHash } from '../../doctor/facts.ts';
 import type { Installed } from '../config-file.ts';
 import { readText, SECRET, writeFile } from '../files.ts';
+import type { Environment } from '../pod-settings.ts';
 import type { NodeFiles } from './node-files.ts';
 
 export interface EtcdRelease {
@@ -34,14 +35,20 @@ export interface Switch {
   readonly lackedQuorum?: boolean;
   /** The node's API server was ready before the switch. */
   readonly hadApi: boolean;
+  /** The command has stopped the member, and has yet to start it. */
+  readonly hasStopped?: boolean;
+  /** The command has begun to convert quorate's data for etcd. */
+  readonly hasConverted?: boolean;
   /** Why the node is returning to `from`. */
   readonly failure?: string | undefined;
 }
 
-/** What the manifest had where `adopt` changes it. */
+/** What the manifest had where `adopt` or `configure` changes it. */
 export interface Original {
   readonly startupProbe: { readonly failureThreshold?: number | undefined } | 'none';
   readonly clusterState?: string | undefined;
+  /** Those that a backup may replace. undefined if the node began with quorate and its backup. */
+  readonly variables?: Environment | undefined;
 }
 
 export interface Adoption {
@@ -67,10 +74,11 @@ export function updateAdoption(node: NodeFiles, change: Adoption): void {
   writeFile(pathOf(node), `${JSON.stringify({ ...readAdoption(node), ...change }, undefined, 2)}\n`, SECRET);
 }
 
-/** The switch that has changed this node, unless kubeadm or the operator has replaced the manifest since. */
+/** The switch that has changed this node, unless kubeadm or the operator has replaced the manifest or stopped the member since. */
 export function unfinishedSwitch(node: NodeFiles): Switch | undefined {
   const { unfinished } = readAdoption(node);
   if (unfinished === undefined || !node.hasMember) return undefined;
+  if (node.isStopped && unfinished.hasStopped !== true) return undefined;
   const { text } = node.read();
   const hasBegun = node.isStopped || unfinished.failure !== undefined;
   return text === unfinished.to.manifest || (text === unfinished.from.manifest && hasBegun) ? unfinished : undefined;

@@ -2,6 +2,7 @@
 import { minorOf } from '#core/membership/versions.ts';
 import { FEATURE_GATES } from '#adapters/config/feature-gates.ts';
 import { findOption, isOwnOption } from '#adapters/config/options.ts';
+import { backupVariables } from '../settings.ts';
 import type { EtcdRelease, Original } from './adoption.ts';
 import { Manifest } from './manifest.ts';
 import { BACKUP_VOLUME, CREDENTIALS_ANNOTATION, CREDENTIALS_VARIABLE } from './settings.ts';
@@ -23,10 +24,11 @@ export function withQuorate(text: string, image: string): string {
   return manifest.text;
 }
 
-export function originalOf({ container: { startupProbe }, flags }: Manifest): Original {
+export function originalOf({ container: { startupProbe }, flags, variables }: Manifest): Original {
   return {
     startupProbe: startupProbe === undefined ? 'none' : { failureThreshold: startupProbe.failureThreshold },
     clusterState: flags[CLUSTER_STATE],
+    variables: flags['backup-to'] ? undefined : backupVariables(variables),
   };
 }
 
@@ -34,6 +36,9 @@ export function withEtcd(text: string, { image, version }: EtcdRelease, original
   const manifest = new Manifest(text).set(['image'], image);
   for (const name of ownFlags(manifest)) manifest.setFlag(name, undefined);
   manifest.setVolume(BACKUP_VOLUME, undefined).setVariable(CREDENTIALS_VARIABLE, undefined);
+  // Unlike quorate, etcd would reach its peers through the backup's proxy.
+  for (const name of Object.keys({ ...backupVariables(manifest.variables), ...original?.variables }))
+    manifest.setVariable(name, original?.variables?.[name]);
   manifest.annotate(CREDENTIALS_ANNOTATION, undefined);
   if (manifest.words[0]?.endsWith('quorate') === true) manifest.set(['command', '0'], 'etcd');
   if (original !== undefined && original.clusterState !== 'existing')

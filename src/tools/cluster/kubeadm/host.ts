@@ -48,6 +48,7 @@ export function kubeadmHost(node: NodeFiles, program: readonly string[], timeout
     isRunning,
     isFailing: () => log.isFailing,
     isCurrent: () => log.isCurrent,
+    mayStart: () => !node.isStopped,
     isClockSynchronized: () => undefined,
   };
 }

@@ -16,7 +16,7 @@ import { splitImage, type KubeadmImage } from './images.ts';
 import { escape } from './manifest.ts';
 import type { NodeFiles } from './node-files.ts';
 import { run } from './programs.ts';
-import { BACKUP_VOLUME, backupFolderOf, CREDENTIALS_VARIABLE, isShared } from './settings.ts';
+import { BACKUP_VOLUME, backupFolderOf, CREDENTIALS_VARIABLE, isSecret, isShared } from './settings.ts';
 
 /** Tells a node that joined later which etcd to return to. */
 const ETCD_ANNOTATION = 'quorate/etcd';
@@ -40,7 +40,11 @@ interface ConfigMap {
 }
 
 /** With the image's fields as the configuration had them; kubeadm has defaults for both. */
-type FormerEtcd = EtcdRelease & Partial<KubeadmImage> & { readonly hadClusterState?: boolean };
+interface FormerEtcd extends EtcdRelease, Partial<KubeadmImage> {
+  readonly hadClusterState?: boolean;
+  /** The entries of `extraEnvs` that a backup may replace. */
+  readonly variables?: readonly Entry[];
+}
 
 export class KubeadmConfig {
   readonly #node: NodeFiles;
@@ -78,6 +82,15 @@ export class KubeadmConfig {
     return Array.isArray(extraArgs) ? extraArgs : Object.entries(extraArgs).map(([name, value]) => ({ name, value }));
   }
 
+  /** The backup's variables that only this node's manifest has, because they are secret. */
+  get omittedSecrets(): string[] {
+    const { flags, variables } = this.#node.read();
+    if (flags['backup-to']?.startsWith('s3:') !== true) return [];
+    return Object.entries(variables)
+      .filter(([name, value]) => isSecret(name, value) && !this.#variables.some((each) => each.name === name))
+      .map(([name]) => name);
+  }
+
   /** Names the image that this node runs. */
   useQuorate(): this {
     const { image } = this.#node.read();
@@ -88,6 +101,7 @@ export class KubeadmConfig {
       this.#former ??= {
         ...etcd,
         hadClusterState,
+        variables: this.#variables.filter(isCopiedVariable),
         ...(imageRepository && { imageRepository }),
         ...(imageTag && { imageTag }),
       };
@@ -101,15 +115,18 @@ export class KubeadmConfig {
     if (this.namesQuorate || this.#former !== undefined) {
       const { imageRepository, imageTag } = this.#former?.image === image ? this.#former : requireSplit(image);
       Object.assign(this.#local, { imageRepository, imageTag });
+      const kept = this.#variables.filter((entry) => !isCopiedVariable(entry));
+      const restored = (this.#former?.variables ?? []).filter(({ name }) => !kept.some((each) => each.name === name));
+      this.#setVariables([...kept, ...restored]);
     }
     const added = this.#former?.hadClusterState === false ? CLUSTER_STATE : undefined;
     this.#former = undefined;
     this.#setFlags(this.flags.filter(({ name }) => !isOwnOption(name) && name !== added));
-    this.#setVariables((this.#local.extraEnvs ?? []).filter(({ name }) => name !== CREDENTIALS_VARIABLE));
+    this.#setVariables(this.#variables.filter(({ name }) => name !== CREDENTIALS_VARIABLE));
     return this;
   }
 
-  /** Copies quorate's own flags, the flags in `names` and the backup's variables from this node's manifest. */
+  /** Copies quorate's own flags, the flags in `names` and the backup's public variables from this node's manifest. */
   useSettings(names: readonly string[]): this {
     const manifest = this.#node.read();
     const { flags, variables } = manifest;
@@ -119,11 +136,11 @@ export class KubeadmConfig {
     );
     this.#setFlags([...this.flags.filter(({ name }) => !isCopied(name)), ...copied]);
     const needed = Object.entries(variables)
-      .filter(([name]) => name === CREDENTIALS_VARIABLE || name in backupVariables(variables))
-      .map(([name, value]) => ({ name, value: escape(value) }));
+      .map(([name, value]) => ({ name, value: escape(value) }))
+      .filter(isCopiedVariable);
     if (needed.length === 0 || flags['backup-to']?.startsWith('s3:') !== true) return this;
     if (this.#isOldFormat) throw new Error("its format v1beta3 cannot hold the backup's variables: upgrade kubeadm");
-    const kept = (this.#local.extraEnvs ?? []).filter(({ name }) => !needed.some((each) => each.name === name));
+    const kept = this.#variables.filter(({ name }) => !needed.some((each) => each.name === name));
     this.#setVariables([...kept, ...needed]);
     return this;
   }
@@ -145,6 +162,10 @@ export class KubeadmConfig {
     return this.#config.apiVersion?.endsWith('v1beta3') === true;
   }
 
+  get #variables(): Entry[] {
+    return this.#local.extraEnvs ?? [];
+  }
+
   #setFlags(flags: Entry[]): void {
     const asMap = Object.fromEntries(flags.map(({ name, value = '' }) => [name, value]));
     this.#local.extraArgs = flags.length === 0 ? undefined : this.#isOldFormat ? asMap : flags;
@@ -158,6 +179,12 @@ export class KubeadmConfig {
     const access = [`--kubeconfig=${join(this.#node.dir, 'admin.conf')}`, '--request-timeout=10s'];
     return run('kubectl', [...access, '--namespace=kube-system', ...words], input);
   }
+}
+
+/** Nodes and bootstrap tokens can read the ConfigMap, so it gets no secret. */
+function isCopiedVariable({ name, value }: Entry): boolean {
+  if (value === undefined || isSecret(name, value)) return false;
+  return name === CREDENTIALS_VARIABLE || name in backupVariables({ [name]: value });
 }
 
 function requireSplit(image: string): KubeadmImage {

@@ -15,7 +15,7 @@ import { checkDiskSpace } from '../preflight.ts';
 import { whyNotStop } from '../quorum.ts';
 import { readRecord, writeRecord } from '../record.ts';
 import { briefly, observeQuorum, Refusal, retry, type Context } from '../steps.ts';
-import { endpointsOf, labelOf, leaderOf, servingVoters, type ClusterView, type MemberView } from '../view.ts';
+import { endpointsOf, labelOf, leaderOf, servingVoters, votersOf, type ClusterView, type MemberView } from '../view.ts';
 import { isWalOutside } from '../wal-directory.ts';
 import { checkHashes, runsQuorate } from './checks.ts';
 import type { KubeadmHost } from './host.ts';
@@ -119,16 +119,26 @@ export class NodeMember {
     return 'there is disk space for a snapshot, the conversion and a return';
   }
 
-  /** Compares the serving voters. `own` is the hash of this node's member, if it serves. */
-  compareHashes(): Promise<{ readonly text: string; readonly own: MemberHash | undefined }> {
+  /**
+   * Compares the serving voters. `own` is the hash of this node's member, if it serves. With `needsOwn`, it waits
+   * until this member can be compared with another.
+   */
+  compareHashes(needsOwn = false): Promise<{ readonly text: string; readonly own: MemberHash | undefined }> {
     return retry(this.context, async () => {
       const { view } = await this.observe();
       const voters = view === undefined ? [] : servingVoters(view);
+      const ownAt = voters.findIndex(({ peerUrls }) => peerUrls.includes(this.installed.peerUrl));
+      if (needsOwn) {
+        if (view === undefined || ownAt < 0)
+          throw new Error(`${this.name} does not serve, so its hash is not verified`);
+        if (voters.length === 1 && votersOf(view).length > 1)
+          throw new Error('no other voter serves a hash to compare');
+      }
       const hashes = await this.context.maintenance.hashes(voters.map(({ state }) => state.url));
       const text = checkHashes(new Map(voters.map((voter, at) => [labelOf(voter), hashes[at] as MemberHash])));
       return {
         text: `${voters.map(labelOf).join(', ')}: ${text}`,
-        own: hashes[voters.findIndex(({ peerUrls }) => peerUrls.includes(this.installed.peerUrl))],
+        own: hashes[ownAt],
       };
     });
   }

@@ -23,6 +23,12 @@ export const CREDENTIALS_VARIABLE = 'AWS_SHARED_CREDENTIALS_FILE';
 /** Makes new credentials restart the pod. */
 export const CREDENTIALS_ANNOTATION = 'quorate/credentials';
 const SECRET_VARIABLES: readonly string[] = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_TOKEN'];
+const URL_VARIABLE = /^(?:https?_proxy$|AWS_ENDPOINT_URL)/i;
+
+/** Whether a variable of the backup holds a credential, which the API must not show. */
+export function isSecret(name: string, value: string): boolean {
+  return SECRET_VARIABLES.includes(name) || (URL_VARIABLE.test(name) && value.includes('@'));
+}
 
 export function kubeadmLayout(node: NodeFiles): Layout {
   const flags = node.hasMember ? node.read().flags : {};
@@ -132,6 +138,12 @@ function setEnvironment(manifest: Manifest, environment: Environment, credential
   const bundle = environment['AWS_CA_BUNDLE'];
   if (bundle !== undefined && !isShared(manifest, bundle))
     throw new Refusal(`the pod cannot read AWS_CA_BUNDLE: put that file into ${dirname(credentialsFile)}`);
+  for (const [name, value] of Object.entries(environment)) {
+    if (SECRET_VARIABLES.includes(name) || !isSecret(name, value) || manifest.variables[name] === value) continue;
+    throw new Refusal(
+      `${name} holds a user or password, and the API shows the pod's variables: unset it, or give a URL without them`,
+    );
+  }
   for (const name of Object.keys({ ...backupVariables(manifest.variables), ...environment }))
     manifest.setVariable(name, SECRET_VARIABLES.includes(name) ? undefined : environment[name]);
   const text = credentialsText(environment);

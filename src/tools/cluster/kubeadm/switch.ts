@@ -4,7 +4,8 @@
  * Invariants:
  * - The switch is recorded before the first change, so a second run completes it, or its return.
  * - etcd gets the data as it is now, never `etcd-original`: quorate may have voted or acknowledged entries since.
- * - quorate starts on a directory in any stage of either conversion. So when etcd cannot run, the pod is left on quorate.
+ * - quorate starts on a directory in any stage of either conversion. So when etcd cannot run on converted data, the pod
+ *   is left on quorate.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,6 +15,8 @@ import { ETCD_COMPAT_VERSION } from '#adapters/config/version.ts';
 import { lowerSoleVoter, settleMigration } from '#member/offline/lower-version.ts';
 import { convertToEtcd } from '#member/offline/to-etcd/convert.ts';
 import { areComparable } from '../../doctor/integrity.ts';
+import { SECRET, writeFile } from '../files.ts';
+import { shellWord } from '../host.ts';
 import { Refusal, retry, type Step } from '../steps.ts';
 import { hasQuorateData, updateAdoption, type Side, type Switch } from './adoption.ts';
 import { runsQuorate } from './checks.ts';
@@ -59,9 +62,10 @@ export class Switcher {
     ];
   }
 
-  steps(): Step[] {
+  steps(allowsDowntime: boolean): Step[] {
     const { to, failure } = this.#switch;
-    if (failure !== undefined) return [{ name: 'Complete the return', run: () => this.#return(failure) }];
+    if (failure !== undefined)
+      return [{ name: 'Complete the return', run: () => this.#resumeReturn(failure, allowsDowntime) }];
     const orReturn = (step: Step): Step => ({
       name: step.name,
       run: () =>
@@ -96,6 +100,7 @@ export class Switcher {
     const start = (): void => {
       host.node.write(side.manifest);
       host.node.start();
+      this.#record({ hasStopped: false });
     };
     return [
       ...(etcdVersion === undefined
@@ -118,6 +123,7 @@ export class Switcher {
       const { self } = await this.#member.observe();
       if (self?.state !== undefined && !runsQuorate(self)) return;
     }
+    this.#record({ hasStopped: true });
     await host.pause(installed.config.dataDir);
     const { saved } = this.#switch;
     if (!['snapshot.db', 'data'].some((name) => existsSync(join(saved, name))))
@@ -136,8 +142,12 @@ export class Switcher {
     const mayBeHigher = !this.#isLowered && minorOf(etcdVersion) < minorOf(ETCD_COMPAT_VERSION);
     if (this.#switch.isSole && mayBeHigher && hasQuorateData(installed)) {
       report.note(`Lowering the cluster version to ${shortVersion(etcdVersion)} offline.`);
-      await lowerSoleVoter(installed.config, etcdVersion);
+      // That runs the member, which may be what fails. The conversion does not, and the version may never have risen.
+      await lowerSoleVoter(installed.config, etcdVersion).catch((error: unknown) =>
+        report.warn(`the cluster version is not lowered: ${messageOf(error)}`),
+      );
     }
+    if (hasQuorateData(installed)) this.#record({ hasConverted: true });
     let shown = 0;
     const onProgress = (share: number): void => {
       const percent = Math.floor((100 * share) / PROGRESS_STEP) * PROGRESS_STEP;
@@ -178,10 +188,23 @@ export class Switcher {
     });
   }
 
+  /** The new member may have begun to serve since the failure, and the quorum may need it by now. */
+  async #resumeReturn(failure: string, allowsDowntime: boolean): Promise<never> {
+    const { to } = this.#switch;
+    await retry(this.#context, async () => {
+      const observation = await this.#member.observe();
+      const { self } = observation;
+      const serves = self?.state?.isServing === true && runsQuorate(self) === (to.etcdVersion === undefined);
+      if (serves && this.#context.host.node.read().text === to.manifest)
+        this.#member.checkCanStop(observation, allowsDowntime);
+    });
+    return this.#return(failure);
+  }
+
   /** Always rejects, with the cause and the node's state. */
   async #return(failure: string): Promise<never> {
     const { host, report } = this.#context;
-    const { from, to, saved } = this.#switch;
+    const { from, saved } = this.#switch;
     const former = from.etcdVersion === undefined ? 'its former manifest' : 'etcd';
     this.#record({ failure });
     report.say(`Returning to ${former}: ${failure}`);
@@ -195,16 +218,31 @@ export class Switcher {
       }
       outcome = `${this.#member.name} is back on ${former} with all its data, and ${this.#isWaiting ? 'waits for a quorum' : 'serves'}`;
     } catch (error) {
-      const isOnEtcd = from.etcdVersion !== undefined && host.node.read().text === from.manifest;
-      const keepsEtcd = isOnEtcd && !hasQuorateData(this.#member.installed);
-      if (!keepsEtcd) host.node.write((from.etcdVersion === undefined ? from : to).manifest);
-      host.node.start();
+      const remedy = this.#settle();
       outcome =
         `The return failed too (${messageOf(error)}). The data is kept, and the manifest names ${host.node.read().image}. ` +
-        `Remove the cause, and run \`quorate adopt --apply\` or \`quorate revert --apply\`; ${saved} holds the earlier state`;
+        `${remedy}; ${saved} holds the earlier state`;
     }
     updateAdoption(host.node, { unfinished: undefined });
     throw new Error(`the switch failed (${failure}): ${host.logHint}. ${outcome}`);
+  }
+
+  /** After a failed return, leaves the pod on the program that can run on the data. Returns the remedy. */
+  #settle(): string {
+    const { node, log } = this.#context.host;
+    const { from, to, saved, hasConverted = false } = this.#switch;
+    const isOnEtcd = from.etcdVersion !== undefined && node.read().text === from.manifest;
+    const keepsEtcd = isOnEtcd && !hasQuorateData(this.#member.installed) && !(hasConverted && log.isFailing);
+    if (!keepsEtcd) node.write((from.etcdVersion === undefined ? from : to).manifest);
+    node.start();
+    if (!keepsEtcd) return 'Remove the cause, and run `quorate adopt --apply` or `quorate revert --apply`';
+    // Both commands refuse an etcd that does not serve.
+    const wait = 'Remove the cause, and the kubelet starts etcd by itself';
+    if (!hasConverted) return wait;
+    const file = join(saved, 'quorate.yaml');
+    writeFile(file, to.manifest, SECRET);
+    const copy = ['cp', file, node.manifestFile].map(shellWord).join(' ');
+    return `${wait}. If etcd refuses the converted data, run \`${copy}\`, which starts quorate on it`;
   }
 
   /** A return would convert the same data, so a difference only ends the command. */
@@ -212,7 +250,7 @@ export class Switcher {
     const { maintenance, report } = this.#context;
     const { isSole, hash: before, saved } = this.#switch;
     if (this.#isWaiting) return report.warn('the cluster has no quorum, so no hash is compared');
-    if (!isSole) return report.note((await this.#member.compareHashes()).text);
+    if (!isSole) return report.note((await this.#member.compareHashes(true)).text);
     if (before === undefined) return report.warn('the member did not serve before, so there is no hash to compare');
     const after = await retry(this.#context, () =>
       maintenance.hashAt(this.#member.installed.clientUrl, before.revision),

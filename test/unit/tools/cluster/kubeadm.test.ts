@@ -1,16 +1,22 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { parse } from 'yaml';
 import { unfinishedSwitch, updateAdoption } from '#tools/cluster/kubeadm/adoption.ts';
 import { checkEtcdVersion, checkHashes, checkPod } from '#tools/cluster/kubeadm/checks.ts';
 import { originalOf, withEtcd, withQuorate } from '#tools/cluster/kubeadm/edits.ts';
 import { RELEASE_IMAGE, splitImage, versionInTag } from '#tools/cluster/kubeadm/images.ts';
+import { KubeadmConfig } from '#tools/cluster/kubeadm/kubeadm-config.ts';
 import { Manifest } from '#tools/cluster/kubeadm/manifest.ts';
 import { NodeFiles } from '#tools/cluster/kubeadm/node-files.ts';
+import { run } from '#tools/cluster/kubeadm/programs.ts';
 import { checkManifest, kubeadmLayout } from '#tools/cluster/kubeadm/settings.ts';
 import { Refusal } from '#tools/cluster/steps.ts';
 
+vi.mock('#tools/cluster/kubeadm/programs.ts');
+
+const PROXY = 'http://user:password@proxy:3128';
 const ETCD = { image: 'registry.example/etcd:3.6.14-0', version: '3.6.14' };
 const TEXT = `# Managed by the platform team.
 kind: Pod
@@ -56,6 +62,20 @@ function nodeWith(text: string): NodeFiles {
   mkdirSync(join(node.dir, 'manifests'), { recursive: true });
   writeFileSync(node.manifestFile, text);
   return node;
+}
+
+/** Stands in for kubectl. The result returns the ConfigMap's text. */
+function storeConfig(extraEnvs: readonly object[]): () => string {
+  const config = { apiVersion: 'kubeadm.k8s.io/v1beta4', etcd: { local: { extraEnvs } } };
+  let stored = JSON.stringify({ metadata: {}, data: { ClusterConfiguration: JSON.stringify(config) } });
+  vi.mocked(run).mockImplementation((_program, _words, input) => (stored = input ?? stored));
+  return () => stored;
+}
+
+function withS3(text: string, variables: Record<string, string>): string {
+  const manifest = new Manifest(withQuorate(text, RELEASE_IMAGE)).setFlag('backup-to', 's3://b/p');
+  for (const [name, value] of Object.entries(variables)) manifest.setVariable(name, value);
+  return manifest.text;
 }
 
 describe('a manifest', () => {
@@ -130,6 +150,52 @@ test("S3 credentials go into a private file, and nothing but the manifest into t
   expect(pod!.render(flags, environment).config).toBe(node.read().text);
 });
 
+test.each([
+  ['HTTPS_PROXY', PROXY],
+  ['http_proxy', 'user:password@proxy:3128'],
+  ['AWS_ENDPOINT_URL', PROXY],
+])('a password in %s is refused, unless the operator has put it into the manifest', (name, value) => {
+  const render = (text: string): string => {
+    const node = nodeWith(text);
+    return kubeadmLayout(node).pod!.render(node.read().flags, { [name]: value }).config;
+  };
+  expect(() => render(withS3(TEXT, {}))).toThrow(`${name} holds a user or password`);
+  expect(render(withS3(TEXT, { [name]: value }))).toContain(value);
+});
+
+test("kubeadm-config gets none of the manifest's secrets", () => {
+  const node = nodeWith(withS3(TEXT, { AWS_SECRET_ACCESS_KEY: 'secret/1', HTTPS_PROXY: PROXY, AWS_REGION: 'here' }));
+  const stored = storeConfig([]);
+  const config = new KubeadmConfig(node).useSettings([]);
+  config.save();
+  expect(stored()).toContain('AWS_REGION');
+  expect(stored()).not.toMatch(/secret\/1|password/);
+  expect(config.omittedSecrets).toEqual(['AWS_SECRET_ACCESS_KEY', 'HTTPS_PROXY']);
+});
+
+test("revert replaces the backup's variables with those that etcd had", () => {
+  const original = new Manifest(TEXT).setVariable('NO_PROXY', 'peers');
+  const adopted = withS3(original.text, { HTTPS_PROXY: 'http://proxy:3128', NO_PROXY: 'other', AWS_REGION: 'here' });
+  expect(withEtcd(adopted, ETCD, originalOf(original))).toBe(original.text);
+  // A node that kubeadm has joined with quorate and its backup.
+  for (const known of [undefined, originalOf(new Manifest(adopted))])
+    expect(new Manifest(withEtcd(adopted, ETCD, known)).variables).toEqual(new Manifest(TEXT).variables);
+
+  const node = nodeWith(adopted);
+  updateAdoption(node, { etcd: ETCD });
+  const entries = [
+    { name: 'GOGC', value: '50' },
+    { name: 'NO_PROXY', value: 'peers' },
+  ];
+  const stored = storeConfig(entries);
+  new KubeadmConfig(node).useQuorate().useSettings([]).save();
+  expect(stored()).toContain('HTTPS_PROXY');
+  node.write(original.text);
+  new KubeadmConfig(node).useEtcd().save();
+  const { data } = JSON.parse(stored()) as { data: { ClusterConfiguration: string } };
+  expect(parse(data.ClusterConfiguration)).toHaveProperty('etcd.local', { extraEnvs: entries });
+});
+
 test('the keys of a configuration file become flags', () => {
   const { pod } = kubeadmLayout(nodeWith(TEXT));
   const options = { 'watch-progress-notify-interval': 5e9, 'log-outputs': ['a', 'b'], 'backup-to': null };
@@ -145,7 +211,8 @@ test('the keys of a configuration file become flags', () => {
 test('a switch is unfinished only once it has changed the node, and until another manifest replaces its own', () => {
   const node = nodeWith(TEXT);
   const [from, to] = [{ manifest: TEXT }, { manifest: withQuorate(TEXT, RELEASE_IMAGE) }];
-  updateAdoption(node, { unfinished: { command: 'adopt', from, to, isSole: true, saved: '', hadApi: true } });
+  const unfinished = { command: 'adopt', from, to, isSole: true, saved: '', hadApi: true, hasStopped: true } as const;
+  updateAdoption(node, { unfinished });
   expect(unfinishedSwitch(node)).toBeUndefined();
   node.stop();
   expect(unfinishedSwitch(node)).toBeDefined();
