@@ -101,6 +101,8 @@ export class StandInNode {
   }
 
   async attempt(words: readonly string[], env: NodeJS.ProcessEnv = {}, killAfterMs?: number): Promise<Result> {
+    // The PATH would otherwise lead to this machine's own container runtime.
+    if (!existsSync(this.path('bin/ctr'))) throw new Error(`${this.root} has lost its stand-in programs`);
     const { file, args } = quorateCommand();
     const own = {
       QUORATE_KUBERNETES_DIR: this.path('etc/kubernetes'),
