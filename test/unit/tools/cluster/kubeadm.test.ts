@@ -10,11 +10,8 @@ import { RELEASE_IMAGE, splitImage, versionInTag } from '#tools/cluster/kubeadm/
 import { KubeadmConfig } from '#tools/cluster/kubeadm/kubeadm-config.ts';
 import { Manifest } from '#tools/cluster/kubeadm/manifest.ts';
 import { NodeFiles } from '#tools/cluster/kubeadm/node-files.ts';
-import { run } from '#tools/cluster/kubeadm/programs.ts';
 import { checkManifest, kubeadmLayout } from '#tools/cluster/kubeadm/settings.ts';
 import { Refusal } from '#tools/cluster/steps.ts';
-
-vi.mock('#tools/cluster/kubeadm/programs.ts');
 
 const PROXY = 'http://user:password@proxy:3128';
 const ETCD = { image: 'registry.example/etcd:3.6.14-0', version: '3.6.14' };
@@ -65,11 +62,15 @@ function nodeWith(text: string): NodeFiles {
 }
 
 /** Stands in for kubectl. The result returns the ConfigMap's text. */
-function storeConfig(extraEnvs: readonly object[]): () => string {
+function storeConfig({ dir }: NodeFiles, extraEnvs: readonly object[]): () => string {
   const config = { apiVersion: 'kubeadm.k8s.io/v1beta4', etcd: { local: { extraEnvs } } };
-  let stored = JSON.stringify({ metadata: {}, data: { ClusterConfiguration: JSON.stringify(config) } });
-  vi.mocked(run).mockImplementation((_program, _words, input) => (stored = input ?? stored));
-  return () => stored;
+  const file = join(dir, 'kubectl.json');
+  writeFileSync(file, JSON.stringify({ metadata: {}, data: { ClusterConfiguration: JSON.stringify(config) } }));
+  const script = '#!/bin/sh\nif [ "$4" = get ]; then cat "$0.json"; else cat >"$0.json"; fi\n';
+  writeFileSync(join(dir, 'kubectl'), script, { mode: 0o755 });
+  vi.stubEnv('PATH', `${dir}:${process.env['PATH']}`);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  return () => readFileSync(file, 'utf8');
 }
 
 function withS3(text: string, variables: Record<string, string>): string {
@@ -165,7 +166,7 @@ test.each([
 
 test("kubeadm-config gets none of the manifest's secrets", () => {
   const node = nodeWith(withS3(TEXT, { AWS_SECRET_ACCESS_KEY: 'secret/1', HTTPS_PROXY: PROXY, AWS_REGION: 'here' }));
-  const stored = storeConfig([]);
+  const stored = storeConfig(node, []);
   const config = new KubeadmConfig(node).useSettings([]);
   config.save();
   expect(stored()).toContain('AWS_REGION');
@@ -187,7 +188,7 @@ test("revert replaces the backup's variables with those that etcd had", () => {
     { name: 'GOGC', value: '50' },
     { name: 'NO_PROXY', value: 'peers' },
   ];
-  const stored = storeConfig(entries);
+  const stored = storeConfig(node, entries);
   new KubeadmConfig(node).useQuorate().useSettings([]).save();
   expect(stored()).toContain('HTTPS_PROXY');
   node.write(original.text);

@@ -18,8 +18,11 @@ import type { MemberView } from '#tools/cluster/view.ts';
 import { voter } from './described-cluster.ts';
 import { Folder } from './folder.ts';
 
-vi.mock('#member/offline/lower-version.ts', () => ({ lowerSoleVoter: vi.fn(), settleMigration: () => true }));
-vi.mock('#member/offline/to-etcd/convert.ts', () => ({ convertToEtcd: vi.fn() }));
+vi.mock('#member/offline/lower-version.ts', () => ({
+  lowerSoleVoter: vi.fn<typeof lowerSoleVoter>(),
+  settleMigration: () => true,
+}));
+vi.mock('#member/offline/to-etcd/convert.ts', () => ({ convertToEtcd: vi.fn<typeof convertToEtcd>() }));
 
 const ON_ETCD = { release: 'etcd 3.6.14' };
 const FAILED = { failure: 'it was slow' };
@@ -69,7 +72,10 @@ class InterruptedNode {
   }
 
   adopt(allowsDowntime = false): Promise<Switched> {
-    const pause = (): Promise<void> => Promise.resolve(void (this.pauses++, this.files.stop()));
+    const pause = (): Promise<void> => {
+      this.pauses++;
+      return Promise.resolve(this.files.stop());
+    };
     const observe = (): Promise<object> => {
       const members = this.members();
       const hasQuorum = members.filter(({ state }) => state !== undefined).length > members.length / 2;
@@ -104,7 +110,7 @@ test.each([
 ])('the hash is not verified while %s', async (message, later) => {
   const all = [voter(1), voter(2, ON_ETCD), voter(3, ON_ETCD)];
   const node = new InterruptedNode({}, all);
-  node.members = vi.fn(() => later).mockReturnValueOnce(all);
+  node.members = vi.fn<() => MemberView[]>(() => later).mockReturnValueOnce(all);
   await expect(node.adopt()).rejects.toThrow(message);
   node.members = () => all;
   expect(await node.adopt()).toMatchObject({ state: 'switched' });
