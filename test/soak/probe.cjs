@@ -6,7 +6,7 @@
  */
 const { subscribe } = require('node:diagnostics_channel');
 const { openSync, renameSync, writeFileSync } = require('node:fs');
-const { join } = require('node:path');
+const path = require('node:path');
 const { getHeapSpaceStatistics, setFlagsFromString } = require('node:v8');
 const { runInNewContext } = require('node:vm');
 const { isMainThread } = require('node:worker_threads');
@@ -19,7 +19,7 @@ const LEAKS = {
   descriptors: () => openSync(__filename, 'r'),
   files: () => {
     const dataDir = process.argv.find((word) => word.startsWith('--data-dir=')).slice('--data-dir='.length);
-    writeFileSync(join(dataDir, `leaked-${kept.push(0)}`), Buffer.alloc(400_000));
+    writeFileSync(path.join(dataDir, `leaked-${kept.push(0)}`), Buffer.alloc(400_000));
   },
 };
 
