@@ -93,6 +93,8 @@ describe.skipIf(lacks(ETCD))('one etcd member and two quorate members', () => {
     await expect(ours.client.range({ key: 'compact', revision: header.revision - 1n })).rejects.toMatchObject({
       message: 'etcdserver: mvcc: required revision has been compacted',
     });
+    // The hash at the compacted revision changes when a member finishes the compaction, as in etcd.
+    await ours.client.put({ key: 'compact', value: 'y' });
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
