@@ -18,7 +18,7 @@ import type { NodeFiles } from './node-files.ts';
 import { run } from './programs.ts';
 import { BACKUP_VOLUME, backupFolderOf, CREDENTIALS_VARIABLE, isSecret, isShared } from './settings.ts';
 
-/** Tells a node that joined later which etcd to return to. */
+/** Records the original etcd, so that `revert` also works on a node that joined later. */
 const ETCD_ANNOTATION = 'quorate/etcd';
 
 interface Entry {
@@ -193,7 +193,7 @@ function requireSplit(image: string): KubeadmImage {
   return parts;
 }
 
-/** What the operator must tell kubeadm each time. undefined if there is nothing. */
+/** Advice on the patches that each kubeadm command needs; undefined if it needs none. */
 export function patchAdvice(node: NodeFiles): string | undefined {
   const manifest = node.read();
   const dir = backupFolderOf(manifest.flags['backup-to']);

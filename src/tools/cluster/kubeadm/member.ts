@@ -168,7 +168,7 @@ export class NodeMember {
     rename(part, dir);
   }
 
-  /** Lowers the cluster version to that of an etcd. Resolves to whether the running cluster has confirmed it. */
+  /** Lowers the cluster version to match `etcdVersion`. Resolves to whether the running cluster has confirmed it. */
   lowerVersion(etcdVersion: string): Promise<boolean> {
     const { maintenance, report } = this.context;
     return retry(this.context, async () => {

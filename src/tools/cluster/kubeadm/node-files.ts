@@ -83,7 +83,7 @@ export class NodeFiles {
 
   start(): void {
     if (!this.isStopped) return;
-    // The file's time tells the new pod's logs from earlier ones.
+    // The manifest's modification time distinguishes the new pod's logs from earlier ones.
     writeManifest(this.#stopped, this.read().text);
     rename(this.#stopped, this.#running);
   }

@@ -236,7 +236,7 @@ export class Switcher {
     if (!keepsEtcd) node.write((from.etcdVersion === undefined ? from : to).manifest);
     node.start();
     if (!keepsEtcd) return 'Remove the cause, and run `quorate adopt --apply` or `quorate revert --apply`';
-    // Both commands refuse an etcd that does not serve.
+    // `adopt` and `revert` fail while the etcd member does not serve.
     const wait = 'Remove the cause, and the kubelet starts etcd by itself';
     if (!hasConverted) return wait;
     const file = join(saved, 'quorate.yaml');
