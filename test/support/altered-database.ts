@@ -1,4 +1,5 @@
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { WriteBatch } from '#core/mvcc/backend.ts';
 import { commit } from '#adapters/storage/bbolt/fill-database.ts';
@@ -21,13 +22,13 @@ export async function alterDatabase(dataDir: string, text: string, other: string
     return found.includes(text) ? Buffer.from(found.replaceAll(text, other), 'latin1') : undefined;
   };
   const own = join(dir, DATABASE_FILE);
-  const isAltered = existsSync(own) ? await alterValues(own, alter) : alterFile(join(dir, 'db'), alter);
+  const isAltered = existsSync(own) ? await alterValues(own, alter) : await alterFile(join(dir, 'db'), alter);
   if (!isAltered) throw new Error(`${text} is not in the database below ${dir}`);
 }
 
-function alterFile(path: string, alter: Alter): boolean {
-  const bytes = alter(readFileSync(path));
-  if (bytes !== undefined) writeFileSync(path, bytes);
+async function alterFile(path: string, alter: Alter): Promise<boolean> {
+  const bytes = alter(await readFile(path));
+  if (bytes !== undefined) await writeFile(path, bytes);
   return bytes !== undefined;
 }
 

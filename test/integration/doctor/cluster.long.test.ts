@@ -16,7 +16,7 @@ import { TestCluster, Writer, type ClusterMember } from '../../support/test-clus
 import { BackupDestination } from '../backup/backup-destination.ts';
 import { examine, expectSoon, SHORT_TIMEOUTS } from './support.ts';
 
-vi.setConfig({ testTimeout: 90_000, maxConcurrency: 3 });
+vi.setConfig({ testTimeout: 240_000, maxConcurrency: 3 });
 withBundleForFile();
 
 type Three = [ClusterMember, ClusterMember, ClusterMember];
@@ -64,20 +64,20 @@ describe('doctor', { concurrent: true }, () => {
     const denied = await examine(m1.server, '--user=app:secret', '--deep');
     expect(denied.data).toMatch(/^unknown \[m1,m2,m3\] .*permission denied/);
     m3.server.signal('SIGSTOP');
-    const hanging = await examine(m1.server, '--user=root:secret', '--dial-timeout=700ms');
+    const hanging = await examine(m1.server, '--user=root:secret');
     expect(hanging.quorum).toMatch(/^ok/);
     expect(hanging.members).toMatch(/^(?:unknown|failure) \[m3\].*no response/);
     expect(hanging.repair).toBe('ok [m1,m2] none pending');
 
     await m3.server.kill();
-    const down = await examine(m1.server, '--user=root:secret', '--dial-timeout=700ms');
+    const down = await examine(m1.server, '--user=root:secret');
     expect(down.members).toMatch(/^failure \[m3\] is down/);
     expect(down['fault-tolerance']).toMatch(/^warning .*2 of 3 voters serve.*none may fail/);
     expect(down.problems).toHaveLength(2);
 
     // No login succeeds without a quorum.
     await m2.server.kill();
-    const lost = await examine(m1.server, '--user=root:secret', ...SHORT_TIMEOUTS);
+    const lost = await examine(m1.server, '--user=root:secret');
     expect([lost.exitCode, lost.quorum]).toEqual([1, expect.stringMatching(/^failure/)]);
     expect(lost.quota).toMatch(/^ok .*% of/);
     expect(lost.members).toMatch(/^failure \[\w+\] serves no linearizable reads/m);
@@ -135,7 +135,7 @@ describe('doctor', { concurrent: true }, () => {
 
     await terminate(m2.server);
     await m2.server.restart([`--advertise-client-urls=http://127.0.0.1:${await freePort()}`]);
-    const flags = ['--dial-timeout=700ms', '--skip=backup,versions'];
+    const flags = ['--skip=backup,versions'];
     const [hidden, named] = await Promise.all([examine(m1.server, ...flags), examine(m2.server, ...flags)]);
     expect([hidden.exitCode, hidden.members]).toEqual([3, expect.stringMatching(/^unknown \[m2\] cannot be reached/)]);
     expect([named.problems, named.members]).toEqual([[], expect.stringMatching(/^note \[m2\] serving, but not at/)]);
@@ -158,7 +158,7 @@ describe('doctor', { concurrent: true }, () => {
     expect(four['fault-tolerance']).toBe('note [] 4 of 4 voters serve, and the quorum is 3: 1 may fail');
     expect(four.backup).toMatch(/^warning \[m2\] has no --backup-to, so the backup stops while it leads/m);
     await Promise.all(cluster.members.slice(1).map(({ server }) => server.kill()));
-    const { data } = await examine(members[0].server, '--deep', '--skip=lag', ...SHORT_TIMEOUTS);
+    const { data } = await examine(members[0].server, '--deep', '--skip=lag');
     expect(data).toMatch(/^unknown \[m1\] hash \d+ at revision 2: not all peers gave one/m);
   });
 
@@ -198,7 +198,7 @@ describe('doctor', { concurrent: true }, () => {
     await m1.server.restart([`--listen-peer-urls=${await cluster.newPeerUrl()}`]);
     expect((await examine(m1.server)).lag).toMatch(/^warning \[m2\] has not applied/);
     await learner.server.kill();
-    await expectSoon(m1.server, 'members', /^warning \[m2\] is down or cut off/, '--dial-timeout=700ms');
+    await expectSoon(m1.server, 'members', /^warning \[m2\] is down or cut off/, ...SHORT_TIMEOUTS);
   });
 });
 

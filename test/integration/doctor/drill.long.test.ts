@@ -139,7 +139,7 @@ test('a restore drill passes under writes, warns of a lagging backup, and report
   await client.compact({ revision: later + 1n, physical: true });
   expect(await drill(compacted, '--wait=1ms')).toMatch(/^3 unknown: .*has compacted/);
   const endpoint = `127.0.0.1:${await freePort()}`;
-  expect(await drill({ endpoint }, '--dial-timeout=100ms')).toMatch(/^3 unknown: the backup restores.*refused/);
+  expect(await drill({ endpoint }, '--dial-timeout=2s')).toMatch(/^3 unknown: the backup restores.*refused/);
   const writer = new Writer('load/', () => [client]).start();
   expect(await drill().finally(() => void writer.stop())).toMatch(/^0 ok/);
 });

@@ -301,7 +301,7 @@ describe('doctor', { concurrent: true }, () => {
     context.skip(lacks(ETCD, optional(need('etcd 3.5', () => !etcdIsAtLeast('3.6')))));
     const flags = [`--listen-client-http-urls=http://127.0.0.1:${await freePort()}`];
     const { server } = await start(context, 'etcd', { flags });
-    expect((await examine(server, '--command-timeout=1s')).quota).toMatch(/^unknown \[n1\] cannot read the metrics/);
+    expect((await examine(server)).quota).toMatch(/^unknown \[n1\] cannot read the metrics/);
   });
 
   test('reports a CORRUPT alarm, and reports authentication as unknown if its probe cannot connect', async (context) => {
@@ -315,7 +315,7 @@ describe('doctor', { concurrent: true }, () => {
     }).listen(port, '127.0.0.1');
     balancer.maxConnections = 1;
     context.onTestFinished(() => void balancer.close());
-    const { alarms, authentication } = await examine({ clientUrl: `http://127.0.0.1:${port}` }, ...SHORT_TIMEOUTS);
+    const { alarms, authentication } = await examine({ clientUrl: `http://127.0.0.1:${port}` });
     expect(alarms).toMatch(/^failure .*CORRUPT/);
     expect(authentication).toMatch(new RegExp(`^unknown .*:${port}: `, 'm'));
   });
@@ -329,28 +329,28 @@ describe('doctor', { concurrent: true }, () => {
       start(context, 'quorate', { flags: [`--listen-client-http-urls=${http}`] }),
     ]);
     for (const { clientUrl } of [twin.server, other.server]) {
-      const { members } = await examine(server, `--endpoints=${clientUrl}`, '--command-timeout=1s');
+      const { members } = await examine(server, `--endpoints=${clientUrl}`);
       expect(members).toContain(`failure [] ${clientUrl} leads to another cluster`);
     }
     // Without the command line, nothing shows that the port is bound to loopback.
-    const blind = await examine(other.server, '--command-timeout=1s');
+    const blind = await examine(other.server);
     expect(blind.authentication).toMatch(/^warning .*without any credentials/);
     expect(blind.backup).toMatch(/^unknown .*cannot read the metrics/);
     expect(
-      (await examine(other.server, `--metrics-urls=${http}`, '--skip=backup', '--command-timeout=1s')).problems,
+      (await examine(other.server, `--metrics-urls=${http}`, '--skip=backup')).problems,
     ).toEqual([]);
 
     await other.client.unary('etcdserverpb.Auth', 'UserAdd', { name: 'root', password: 'secret' });
     await other.client.unary('etcdserverpb.Auth', 'UserGrantRole', { user: 'root', role: 'root' });
     await other.client.unary('etcdserverpb.Auth', 'AuthEnable', {});
-    expect((await examine(other.server, '--command-timeout=1s')).members).toMatch(
+    expect((await examine(other.server)).members).toMatch(
       /^unknown \[\] http.*user name is empty/,
     );
 
     await terminate(server);
-    const partial = await examine(twin.server, `--endpoints=${server.clientUrl}`, '--dial-timeout=700ms');
+    const partial = await examine(twin.server, `--endpoints=${server.clientUrl}`);
     expect(partial.members).toMatch(/^warning \[\] .*connection refused/);
-    const { exitCode, members, problems: _, ...rest } = await examine(server, '--dial-timeout=200ms');
+    const { exitCode, members, problems: _, ...rest } = await examine(server, '--dial-timeout=2s');
     expect([exitCode, members]).toEqual([1, expect.stringMatching(/^failure .*connection refused/)]);
     expect(Object.values(rest).filter((lines) => !lines.startsWith('unknown'))).toEqual([]);
     expect((await runQuorate('doctor', `--endpoints=${server.endpoint}`, '--skip=bakup')).exitCode).toBe(128);

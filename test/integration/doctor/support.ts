@@ -2,9 +2,12 @@ import { expect, vi } from 'vitest';
 import type { CheckName, Report } from '#tools/doctor/checks.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { WAIT_MS } from '../../support/until.ts';
 
-/** For runs that wait for a member that will not respond. */
-export const SHORT_TIMEOUTS = ['--dial-timeout=700ms', '--command-timeout=700ms'];
+/** Doctor shares its process with concurrent tests, which can block it for a second while it dials a healthy member. */
+const DIAL_TIMEOUT = '--dial-timeout=5s';
+/** Only for expectSoon(), which polls again if a healthy member misses them. */
+export const SHORT_TIMEOUTS = ['--dial-timeout=1s', '--command-timeout=1s'];
 
 /** The findings of each check, as lines of `status [members] evidence`. */
 export type Examination = Record<CheckName, string> & {
@@ -14,7 +17,8 @@ export type Examination = Record<CheckName, string> & {
 };
 
 export async function examine(server: Pick<ServerProcess, 'clientUrl'>, ...flags: string[]): Promise<Examination> {
-  const { exitCode, out, error } = await runQuorate('doctor', `--endpoints=${server.clientUrl}`, '-wjson', ...flags);
+  const words = [`--endpoints=${server.clientUrl}`, '-wjson', DIAL_TIMEOUT, ...flags];
+  const { exitCode, out, error } = await runQuorate('doctor', ...words);
   expect(out, error).not.toBe('');
   const checks = (JSON.parse(out) as Report).checks.map(({ name, findings }) => ({
     name,
@@ -35,5 +39,5 @@ export async function expectSoon(
   ...flags: string[]
 ): Promise<void> {
   const attempt = async (): Promise<void> => expect((await examine(server, ...flags))[check]).toMatch(finding);
-  await vi.waitFor(attempt, { timeout: 15_000, interval: 300 });
+  await vi.waitFor(attempt, { timeout: WAIT_MS, interval: 300 });
 }

@@ -141,7 +141,7 @@ test('snapshot save accepts an intermediate CA as --cacert', async () => {
   const { clientUrl } = await start([`--cert-file=${certFile}`, `--key-file=${keyFile}`]);
   const file = join(folder.dir, 'issued.db');
   const save = (caFile: string): Promise<CommandResult> =>
-    runQuorate('snapshot', 'save', file, `--cacert=${caFile}`, '--dial-timeout=2s', `--endpoints=${clientUrl}`);
+    runQuorate('snapshot', 'save', file, `--cacert=${caFile}`, '--dial-timeout=5s', `--endpoints=${clientUrl}`);
   const stranger = await folder.authority('stranger');
   expect((await save(stranger.caFile)).exitCode).toBe(1);
   expect(existsSync(file)).toBe(false);
