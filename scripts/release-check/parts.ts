@@ -88,10 +88,10 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'kubeadm',
-    summary: '20 random lives of three kubeadm nodes, with a stand-in for the kubelet',
-    script: ['test', 'test/integration/kubeadm/lives'],
+    summary: '20 lives of the operator campaign on kubeadm nodes, and 20 in which commands are killed',
+    script: ['test', 'test/operator', 'test/integration/kubeadm/lives'],
     env: { KUBEADM_LIVES: '20' },
-    missing: etcd,
+    missing: (env) => etcd(env) ?? NAMESPACES(),
   },
   {
     name: 's3',

@@ -15,8 +15,13 @@ export function withFlags(command: Command, flags: Command['flags']): Command {
   return { ...command, flags: { ...command.flags, ...flags } };
 }
 
+/** Where the host supplies a member's files, they hold its name and address. */
+export function identityFlags({ host, name, address }: Machine): Command['flags'] {
+  return host.takesInvitations ? { name, address } : {};
+}
+
 export function joinOf(machine: Machine, invitation: Command['invitation'], replace?: string): Command {
-  return { machine, verb: 'join', invitation, flags: { name: machine.name, address: machine.address, replace } };
+  return { machine, verb: 'join', invitation, flags: { ...identityFlags(machine), replace } };
 }
 
 /** The first advice that applies is followed. */
@@ -154,7 +159,7 @@ function joinInstead(world: World, { machine }: Command): Command | undefined {
   const lost = world.absent.find((member) => member.machine === machine);
   const isFree =
     lost === undefined ? world.spares.includes(machine) && world.spares.length > 1 : !world.holders().includes(machine);
-  return world.hasQuorum && isFree ? joinOf(machine, world.pick(world.invitations), lost?.name || lost?.id) : undefined;
+  return world.hasQuorum && isFree ? joinOf(machine, world.anyInvitation(), lost?.name || lost?.id) : undefined;
 }
 
 async function leaveFirst(world: World, command: Command, name?: string): Promise<Command | undefined> {

@@ -2,29 +2,39 @@
 import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { expect, test, vi } from 'vitest';
-import { lacks, need, optional } from '../support/needs.ts';
+import { etcdSince, lacks, need, optional } from '../support/needs.ts';
 import { NAMESPACES, runCampaign, summaryOf } from './campaign.ts';
+import type { HostName } from './hosts.ts';
 import { PLANTED_BUGS } from './planted-bugs.ts';
 import { editedSources } from './program.ts';
 
 const LIVES = process.env['OPERATOR_LIVES'];
 const FULL = optional(need('OPERATOR_LIVES, for the planted bugs of the operator campaign', () => LIVES !== undefined));
+const KUBEADM_LIVES = Number(process.env['KUBEADM_LIVES'] ?? 0);
 const STEPS = 12;
 
 // Each life has a timeout of its own.
 vi.setConfig({ testTimeout: 0 });
 
-test.skipIf(lacks(NAMESPACES))('clusters survive an ordinary operator', async () => {
-  const [seed, lives] = LIVES === undefined ? [2, 2] : [randomInt(1, 1e9), Number(LIVES)];
+async function expectSurvival(host: HostName, seed: number, lives: number): Promise<void> {
   const jobs = 2 * availableParallelism();
   const results = await runCampaign(
-    { seed, lives, steps: STEPS, first: [], jobs, keepsGoing: true, keeps: 'failed' },
+    { host, seed, lives, steps: STEPS, first: [], jobs, keepsGoing: true, keeps: 'failed' },
     console.info,
   );
   console.info(summaryOf(results).join('\n'));
   expect(results.flatMap(({ seed: failed, failure }) => (failure ? { seed: failed, ...failure } : []))).toEqual([]);
   expect(results.flatMap(({ steps }) => steps)).toHaveLength(lives * STEPS);
-});
+}
+
+test.skipIf(lacks(NAMESPACES))('clusters survive an ordinary operator', () =>
+  LIVES === undefined ? expectSurvival('folder', 2, 2) : expectSurvival('folder', randomInt(1, 1e9), Number(LIVES)),
+);
+
+test.skipIf(lacks(optional(need('KUBEADM_LIVES', () => KUBEADM_LIVES > 0)), NAMESPACES, etcdSince('3.7')))(
+  'kubeadm clusters survive an ordinary operator',
+  () => expectSurvival('kubeadm', randomInt(1, 1e9), KUBEADM_LIVES),
+);
 
 test.for(PLANTED_BUGS)('the planted bug $name fits the sources', (bug) => {
   expect(() => editedSources(bug)).not.toThrow();
@@ -32,6 +42,6 @@ test.for(PLANTED_BUGS)('the planted bug $name fits the sources', (bug) => {
 
 test.skipIf(lacks(FULL, NAMESPACES)).for(PLANTED_BUGS)('the campaign finds the planted bug $name', async (bug) => {
   const search = { bug, first: bug.first, steps: bug.first.length, seed: 1, lives: 20, jobs: 1 };
-  const results = await runCampaign({ ...search, keepsGoing: false, keeps: 'none' }, console.info);
+  const results = await runCampaign({ ...search, host: 'folder', keepsGoing: false, keeps: 'none' }, console.info);
   expect(results.at(-1)?.failure?.message).toMatch(bug.violation);
 });

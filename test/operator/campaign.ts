@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { SourceMutation } from '../sim/source-mutations.ts';
 import { ability, type Need } from '../support/needs.ts';
+import type { HostName } from './hosts.ts';
 import { withProgram } from './program.ts';
 import type { Invariant } from './world.ts';
 
@@ -17,6 +18,7 @@ const PROBE = 'ip link add switch type bridge && ip link add type veth && nsente
 export const NAMESPACES: Need = ability('root, unshare, nsenter and ip', 'unshare', ...UNSHARE, 'sh', '-c', PROBE);
 
 export interface LifePlan {
+  readonly host: HostName;
   readonly seed: number;
   readonly steps: number;
   /** The first steps, as far as they are possible. */
@@ -33,7 +35,7 @@ export interface LifeResult {
   readonly failure: { readonly kind: Invariant | 'harness'; readonly message: string } | undefined;
 }
 
-export interface Campaign extends Pick<LifePlan, 'seed' | 'steps' | 'first'> {
+export interface Campaign extends Pick<LifePlan, 'host' | 'seed' | 'steps' | 'first'> {
   readonly lives: number;
   readonly jobs: number;
   readonly keepsGoing: boolean;
@@ -43,14 +45,14 @@ export interface Campaign extends Pick<LifePlan, 'seed' | 'steps' | 'first'> {
 }
 
 export function runCampaign(campaign: Campaign, print: (line: string) => void): Promise<LifeResult[]> {
-  const { steps, first, keeps } = campaign;
+  const { host, steps, first, keeps } = campaign;
   const seeds = Array.from({ length: campaign.lives }, (_, at) => campaign.seed + at).values();
   const results: LifeResult[] = [];
   const job = async (bundle: string): Promise<void> => {
     for (const seed of seeds) {
       if (!campaign.keepsGoing && results.some(({ failure }) => failure)) return;
       const work = mkdtempSync(join(tmpdir(), `quorate-operator-${seed}-`));
-      const result = await runLife({ seed, steps, first, work, bundle });
+      const result = await runLife({ host, seed, steps, first, work, bundle });
       const { failure } = result;
       results.push(result);
       print(`${failure ? 'FAILED' : 'passed'}  seed ${seed}: ${result.steps.join(' ')}`);
@@ -69,7 +71,11 @@ async function runLife(plan: LifePlan): Promise<LifeResult> {
   const life = [process.execPath, join(import.meta.dirname, 'life.ts'), JSON.stringify(plan)];
   const child = spawn('unshare', [...UNSHARE, ...life], {
     stdio: ['pipe', 'inherit', 'inherit'],
-    env: { PATH: process.env['PATH'], NODE_COMPILE_CACHE: join(dirname(plan.bundle), 'compiled') },
+    env: {
+      PATH: process.env['PATH'],
+      ETCD_BIN_DIR: process.env['ETCD_BIN_DIR'],
+      NODE_COMPILE_CACHE: join(dirname(plan.bundle), 'compiled'),
+    },
     timeout: (plan.steps + 2) * STEP_TIMEOUT_MS,
     killSignal: 'SIGKILL',
   });

@@ -5,8 +5,9 @@ import type { Machine, Result } from './machine.ts';
 import { awaited, observe } from './observe.ts';
 import { ensure, type Cluster, type Command, type Invitation, type World } from './world.ts';
 
-const WAITING_VERBS = /^(?:init|invite|join|leave|configure|recover|certs rotate-ca)$/;
+const WAITING_VERBS = /^(?:init|invite|join|leave|configure|recover|certs rotate-ca|adopt|revert)$/;
 const ASKING_VERBS = /^(?:members|can-stop|doctor)$/;
+const RESTARTING_VERBS = /^(?:configure|adopt|revert)$/;
 const CHANGING_VERBS = /^(?:init|join|leave|configure|recover)$/;
 
 export async function execute(world: World, command: Command): Promise<Result> {
@@ -51,7 +52,7 @@ function stateBefore(world: World, { machine, verb, flags = {}, invitation }: Co
     const needsMachine = world.quorum(cluster, machine).length === 0;
     return [cluster, { members: cluster.members, quorum, needsMachine }] as const;
   });
-  const target = verb === 'join' ? (invitation?.cluster ?? own) : own;
+  const target = verb === 'join' ? (invitation?.cluster ?? world.main) : own;
   return { identity, target, run: machine.host.run, clusters: new Map(states), startMs: Date.now() };
 }
 
@@ -111,7 +112,11 @@ function checkUnharmed(world: World, { machine, verb, flags = {} }: Command, bef
   ensure(world.quorum(cluster).length > 0, 'quorum', `${actor} has cost cluster ${cluster.id} its quorum`);
   const isListed = cluster.members.some(({ id }) => id === before.identity?.id);
   if (!quorum.includes(machine) || !isListed || machine.host.run === before.run) return;
-  ensure(isTarget && verb === 'configure', 'quorum', `${actor} has stopped a serving member of cluster ${cluster.id}`);
+  ensure(
+    isTarget && RESTARTING_VERBS.test(verb),
+    'quorum',
+    `${actor} has stopped a serving member of cluster ${cluster.id}`,
+  );
   if (!needsMachine) return;
   ensure(flags['allow-downtime'] === true, 'quorum', `${actor} has interrupted the quorum`);
   world.count('exclusion', 'accepted downtime');

@@ -7,12 +7,12 @@ import { namesOf, type World } from './world.ts';
 export async function powerOff(world: World, machines: readonly Machine[]): Promise<void> {
   const running = machines.filter(({ host }) => host.run !== undefined);
   if (running.length > 0) world.log(`event: ${namesOf(running)} off`);
-  await Promise.all(running.map(({ host }) => host.stop('SIGKILL')));
+  await Promise.all(machines.map(({ host }) => host.stop('SIGKILL')));
 }
 
 export async function boot(world: World, machines: readonly Machine[]): Promise<void> {
   world.log(`event: ${namesOf(machines)} on`);
-  for (const { host } of machines) host.boot();
+  await Promise.all(machines.map(async ({ host }) => host.boot()));
   await observe(world);
 }
 

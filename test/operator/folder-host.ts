@@ -1,20 +1,21 @@
 /** The folder mode, in which the operator starts and stops the member when a command says so. */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { CLUSTER_COMMANDS } from '#tools/cli/subcommands.ts';
 import type { Credentials } from '#tools/cluster/view.ts';
-import type { Host, Run } from './host.ts';
+import { runOf, type Host, type Run } from './host.ts';
 import type { Machine } from './machine.ts';
 
 const FOLDER = '.quorate';
 
 export class FolderHost implements Host {
   readonly paths: Host['paths'];
-  run: { state: Run['state']; readonly child: ChildProcess } | undefined;
+  readonly takesInvitations = true;
+  run: Run | undefined;
   readonly #machine: Machine;
+  #child: ChildProcess | undefined;
 
   constructor(machine: Machine) {
     this.#machine = machine;
@@ -49,18 +50,13 @@ export class FolderHost implements Host {
     const { site, log } = this.#machine;
     const config = `--config-file=${join(site.home, FOLDER, 'quorate.yaml')}`;
     const child = this.#machine.spawn([config], ['ignore', 'ignore', 'pipe']);
-    const run: FolderHost['run'] = { state: 'starting', child };
-    this.run = run;
+    this.#child = child;
+    this.run = runOf(child, log);
     child.once('exit', () => (this.run = undefined));
-    createInterface(child.stderr!).on('line', (line) => {
-      appendFileSync(log, `${line}\n`);
-      if (line.includes('ready to serve client requests')) run.state = 'ready';
-      else if (run.state === 'starting' && line.includes('cannot join the cluster yet')) run.state = 'waiting';
-    });
   }
 
   async stop(signal: NodeJS.Signals): Promise<void> {
-    if (this.run?.child.kill(signal) === true) await once(this.run.child, 'exit');
+    if (this.#child?.kill(signal) === true) await once(this.#child, 'exit');
   }
 
   #path(name: string): string {

@@ -1,4 +1,7 @@
 /** What differs between kinds of host: where a member's files are, and what starts and stops it. */
+import type { ChildProcess } from 'node:child_process';
+import { appendFileSync } from 'node:fs';
+import { createInterface } from 'node:readline';
 import type { Credentials } from '#tools/cluster/view.ts';
 import type { Machine } from './machine.ts';
 
@@ -8,7 +11,22 @@ export interface Run {
   readonly state: 'starting' | 'waiting' | 'ready';
 }
 
+/** Follows a member's process by its log, which it appends to the file `log`. */
+export function runOf(child: ChildProcess, log: string): Run {
+  const run: { state: Run['state'] } = { state: 'starting' };
+  createInterface(child.stderr!).on('line', (line) => {
+    appendFileSync(log, `${line}\n`);
+    if (line.includes('ready to serve client requests')) run.state = 'ready';
+    else if (run.state === 'starting' && line.includes('cannot join the cluster yet')) run.state = 'waiting';
+  });
+  return run;
+}
+
 export interface Host {
+  /** Whether commands can set up a blank machine, from an invitation. Otherwise the host supplies a member's files. */
+  readonly takesInvitations: boolean;
+  /** Further variables of the commands. */
+  readonly environment?: NodeJS.ProcessEnv;
   /** undefined while the member is down. */
   readonly run: Run | undefined;
   /** As the campaign sees them, below the machine's `disk`. */
@@ -20,7 +38,7 @@ export interface Host {
   /** Sees a command's output as it appears. Resolves once the host has reacted to it. */
   onOutput(text: string): Promise<void>;
   /** Starts what the machine starts at boot. */
-  boot(): void;
+  boot(): void | Promise<void>;
   stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void>;
 }
 

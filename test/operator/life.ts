@@ -5,12 +5,11 @@ import { SeededRandom } from '#core/base/random.ts';
 import { asError } from '#core/base/thrown.ts';
 import { checkBackup } from './backup.ts';
 import type { LifePlan, LifeResult } from './campaign.ts';
-import { FolderHost } from './folder-host.ts';
+import { HOSTS } from './hosts.ts';
 import { createSite, Machine } from './machine.ts';
 import { observe, requireWrite } from './observe.ts';
 import { mend } from './steps/accidents.ts';
-import { drawStep, STEPS } from './steps/index.ts';
-import { found } from './steps/membership.ts';
+import { drawStep } from './steps/draw.ts';
 import { recover } from './steps/recoveries.ts';
 import { Violation, World } from './world.ts';
 import { startWriter } from './writer.ts';
@@ -23,19 +22,20 @@ async function check(world: World, isLast = false): Promise<void> {
   await checkBackup(world, isLast);
 }
 
-async function live(world: World, { seed, steps, first }: LifePlan, taken: string[]): Promise<void> {
+async function live(world: World, { seed, steps, first, host }: LifePlan, taken: string[]): Promise<void> {
+  const { bootstrap, steps: choices } = HOSTS[host];
   const seeds = new SeededRandom(seed);
   world.random = new SeededRandom(seeds.uint32());
   for (const machine of world.machines) await machine.create();
   startWriter(world);
-  await found(world);
+  await bootstrap(world);
   await check(world);
   while (taken.length < steps) {
     // The timing may change how many numbers a step draws, which must not change the later steps.
     world.random = new SeededRandom(seeds.uint32());
-    const name = drawStep(world, taken.at(-1) ?? '', first[taken.length]);
+    const name = drawStep(world, choices, taken.at(-1) ?? '', first[taken.length]);
     world.log(`== step ${taken.push(name)}: ${name}`);
-    world.count('step', name, await STEPS[name]!.run(world));
+    world.count('step', name, await choices[name]!.run(world));
     await check(world, taken.length === steps);
   }
   if (world.isHealthy && world.excused.size === 0) return;
@@ -47,10 +47,7 @@ async function live(world: World, { seed, steps, first }: LifePlan, taken: strin
 
 async function main(plan: LifePlan): Promise<void> {
   const site = createSite(plan.work, plan.bundle);
-  const machines = Array.from(
-    { length: MACHINES },
-    (_, at) => new Machine(site, at + 1, (machine) => new FolderHost(machine)),
-  );
+  const machines = Array.from({ length: MACHINES }, (_, at) => new Machine(site, at + 1, HOSTS[plan.host].kind));
   const world = new World(site, machines);
   const steps: string[] = [];
   const failure = await live(world, plan, steps).then(

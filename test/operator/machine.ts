@@ -9,6 +9,8 @@ import type { Host, HostKind } from './host.ts';
 import type { ShellMessage } from './shell.ts';
 
 const NETWORK = '10.77.0';
+/** The address of the campaign's own process. */
+export const SITE_ADDRESS = `${NETWORK}.254`;
 
 export interface Site {
   readonly bundle: string;
@@ -31,7 +33,7 @@ export interface Result {
 export function createSite(work: string, bundle: string): Site {
   const folders = { home: join(work, 'home'), volume: join(work, 'volume'), mountPoint: join(work, 'mnt') };
   for (const dir of Object.values(folders)) mkdirSync(dir);
-  const input = `link set lo up\nlink add switch address 02:00:00:00:00:01 up type bridge\naddress add ${NETWORK}.254/24 dev switch`;
+  const input = `link set lo up\nlink add switch address 02:00:00:00:00:01 up type bridge\naddress add ${SITE_ADDRESS}/24 dev switch`;
   execFileSync('ip', ['-batch', '-'], { input });
   return { work, bundle, ...folders };
 }
@@ -110,11 +112,21 @@ export class Machine {
       for (const name of readdirSync(dir)) rmSync(join(dir, name), { recursive: true });
   }
 
+  /** How to start a program on this machine. Default: quorate. */
+  command(program: readonly string[] = [process.execPath, ...nodeOptions, this.site.bundle]): {
+    file: string;
+    args: string[];
+    env: NodeJS.ProcessEnv;
+  } {
+    const { home, work } = this.site;
+    const env = { PATH: process.env['PATH'], HOME: home, TMPDIR: work, ...nodeEnvironment, ...this.host.environment };
+    return { file: 'nsenter', args: [...this.#namespaces, ...program], env };
+  }
+
   /** Starts quorate on this machine. */
   spawn(words: readonly string[], stdio: StdioOptions): ChildProcess {
-    const { home, work, bundle } = this.site;
-    const env = { PATH: process.env['PATH'], HOME: home, TMPDIR: work, ...nodeEnvironment };
-    return spawn('nsenter', [...this.#namespaces, process.execPath, ...nodeOptions, bundle, ...words], { env, stdio });
+    const { file, args, env } = this.command();
+    return spawn(file, [...args, ...words], { env, stdio });
   }
 
   async quorate(words: readonly string[], onOutput?: (text: string) => void): Promise<Result> {

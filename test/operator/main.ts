@@ -2,11 +2,12 @@
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { NAMESPACES, runCampaign, summaryOf, type Campaign } from './campaign.ts';
+import { HOSTS, type HostName } from './hosts.ts';
 import { PLANTED_BUGS } from './planted-bugs.ts';
-import { STEPS } from './steps/index.ts';
 
 const { values } = parseArgs({
   options: {
+    host: { type: 'string', default: 'folder' },
     seed: { type: 'string', default: String(randomInt(1, 1e9)) },
     lives: { type: 'string', default: '4' },
     steps: { type: 'string', default: '12' },
@@ -38,17 +39,19 @@ if (values.bug !== undefined)
     values.bug,
     PLANTED_BUGS.map(({ name }) => name),
   );
+const host = oneOf('host', values.host, Object.keys(HOSTS)) as HostName;
 const campaign: Campaign = {
+  host,
   seed: count('seed'),
   lives: count('lives'),
   steps: count('steps'),
   jobs: count('jobs'),
-  first: values.first?.split(',').map((name) => oneOf('first', name, Object.keys(STEPS))) ?? [],
+  first: values.first?.split(',').map((name) => oneOf('first', name, Object.keys(HOSTS[host].steps))) ?? [],
   bug: PLANTED_BUGS.find(({ name }) => name === values.bug),
   keepsGoing: values['keep-going'],
   keeps: values.keep ? 'all' : 'failed',
 };
-const missing = NAMESPACES();
+const missing = NAMESPACES() ?? HOSTS[host].need?.();
 if (missing !== undefined) refuse(`the campaign ${missing}`);
 // An exit ends the lives too.
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));

@@ -147,6 +147,11 @@ export class World {
     return pick(this.random, choices);
   }
 
+  /** Any earlier one; undefined where the hosts take none. */
+  anyInvitation(): Invitation | undefined {
+    return this.invitations.length === 0 ? undefined : this.pick(this.invitations);
+  }
+
   chance(probability: number): boolean {
     return this.random.fraction() < probability;
   }

@@ -8,10 +8,11 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { RELEASE_IMAGE } from '#tools/cluster/kubeadm/images.ts';
+import { ETCD_IMAGE } from '../../support/kubeadm/node-folder.ts';
 import { etcdSince, lacks, LINUX, need, optional } from '../../support/needs.ts';
 import { pick } from '../../support/pick.ts';
 import { until } from '../../support/until.ts';
-import { ETCD_IMAGE, startCluster, type StandInCluster, type StandInNode } from './stand-in-node.ts';
+import { startCluster, type StandInCluster, type StandInNode } from './stand-in-node.ts';
 
 const LIVES = Number(process.env['KUBEADM_LIVES'] ?? 0);
 const FIRST_SEED = Number(process.env['KUBEADM_SEED'] ?? randomInt(1e6));

@@ -3,10 +3,11 @@ import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { RELEASE_IMAGE, splitImage } from '#tools/cluster/kubeadm/images.ts';
+import { ETCD_IMAGE } from '../../support/kubeadm/node-folder.ts';
 import { ETCD, lacks, LINUX } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import { etcdIsAtLeast } from '../../support/real-etcd.ts';
-import { ETCD_IMAGE, startCluster } from './stand-in-node.ts';
+import { startCluster } from './stand-in-node.ts';
 
 const APPLY = ['--apply', '--allow-downtime'];
 const KEY = 'etc/kubernetes/pki/etcd/backup.key';
@@ -36,7 +37,7 @@ describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 
 
     const url = `file://${join(work, 'backup')}`;
     expect(await cp1.run('configure', '--backup-to', url, '--allow-downtime')).toContain('give --patches');
-    expect(recorded()['extraArgs']).toContainEqual({ name: 'backup-to', value: url });
+    expect(recorded().extraArgs).toContainEqual({ name: 'backup-to', value: url });
     expect((await cp1.attempt(['doctor'])).out).toMatch(/note +kubeadm +kubeadm does not remember the mount/);
     expect(await cp1.refused('certs', 'renew')).toContain('use `kubeadm certs`');
 

@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { RELEASE_IMAGE, splitImage } from '#tools/cluster/kubeadm/images.ts';
 import { neededUpgrade } from '#tools/doctor/environment.ts';
+import { ETCD_VERSION } from '../../support/kubeadm/node-folder.ts';
 import { ETCD, etcdSince, lacks, LINUX, need, optional } from '../../support/needs.ts';
 import { fetchEtcd35 } from '../../support/real-etcd.ts';
-import { ETCD_VERSION, startCluster } from './stand-in-node.ts';
+import { startCluster } from './stand-in-node.ts';
 
 const isTooOld = neededUpgrade(ETCD_VERSION) !== undefined;
 
@@ -45,9 +46,9 @@ test.skipIf(lacks(ETCD, LINUX, optional(need('an etcd in ETCD_BIN_DIR for a mixe
     await cp1.run('configure', '--backup-to', url);
     expect(await cp2.refused('configure', '--backup-to', url)).toContain('--backup-key-file');
     await cp2.run('configure', '--backup-to', url, '--backup-key-file', key);
-    expect(recorded()['extraArgs']).toEqual([{ name: 'initial-cluster-state', value: 'existing' }]);
+    expect(recorded().extraArgs).toEqual([{ name: 'initial-cluster-state', value: 'existing' }]);
     await cp3.run('configure', '--backup-to', url, '--backup-key-file', key);
-    expect(recorded()['extraArgs']).toContainEqual({ name: 'backup-to', value: url });
+    expect(recorded().extraArgs).toContainEqual({ name: 'backup-to', value: url });
     await cp2.run('drill', url, '--key-file', key, '--wait', '1m');
     await writer.expectNoLoss();
 

@@ -15,6 +15,10 @@ function canLoseOne(world: World): boolean {
   return world.hasQuorum && (world.holders().length > 1 || world.main.backedUp !== undefined);
 }
 
+function canRecoverOnBlank({ machines }: World): boolean {
+  return machines.every(({ host }) => host.takesInvitations);
+}
+
 function oldMachines(world: World): Machine[] {
   return world.spares.filter(({ isInstalled, host }) => isInstalled && host.run === undefined);
 }
@@ -45,7 +49,7 @@ export const ACCIDENTS: Steps = {
     },
   },
   'lose-machine': {
-    weight: (world) => canLoseOne(world) && 2,
+    weight: (world) => canLoseOne(world) && (world.holders().length > 1 || canRecoverOnBlank(world)) && 2,
     leadsTo: ['replace', 'init-again', 'recover'],
     async run(world) {
       await reinstall(world, world.pick(world.holders()));
@@ -88,7 +92,7 @@ export const ACCIDENTS: Steps = {
     weight: (world) => world.hasQuorum && world.main.backedUp !== undefined && 1,
     leadsTo: ['recover', 'init-again'],
     async run(world) {
-      const lose = world.pick([loseDisk, reinstall]);
+      const lose = canRecoverOnBlank(world) ? world.pick([loseDisk, reinstall]) : loseDisk;
       await Promise.all(world.main.members.map(({ machine }) => lose(world, machine)));
       return lose === loseDisk ? 'disks' : 'machines';
     },

@@ -11,7 +11,8 @@ import type { Command, Settings, World } from '../world.ts';
 import type { Steps } from './step.ts';
 
 /** Fewer heartbeats save CPU time, and the leader survives the stalls of a busy machine. */
-const TIMING = { 'heartbeat-interval': 400, 'election-timeout': 2000, 'backup-interval': `${BACKUP_INTERVAL_MS}ms` };
+export const RAFT_TIMING: Settings = { 'heartbeat-interval': 400, 'election-timeout': 2000 };
+const TIMING = { ...RAFT_TIMING, 'backup-interval': `${BACKUP_INTERVAL_MS}ms` };
 
 export function anySetting(world: World): Settings {
   const [name, values] = world.pick(Object.entries(VARIED));
@@ -114,7 +115,8 @@ export const MEMBERSHIP: Steps = {
   repeat: {
     weight: () => 3,
     async run(world) {
-      const isOurs = ({ machine }: Command): boolean => machine !== world.second?.cluster.members[0]?.machine;
+      const isOurs = ({ machine }: Command): boolean =>
+        machine !== world.second?.cluster.members[0]?.machine && (machine.isInstalled || machine.host.takesInvitations);
       const fits = ({ verb, machine }: Command): boolean =>
         verb !== 'join' || hasRoom(world) || !world.spares.includes(machine);
       const commands = world.history.filter((command) => isOurs(command) && fits(command));

@@ -1,6 +1,6 @@
 /** Steps that run `recover`, with and without need. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { achieve, pursue, withFlags } from '../advice.ts';
+import { achieve, identityFlags, pursue, withFlags } from '../advice.ts';
 import { checkBackup } from '../backup.ts';
 import { execute, invite, succeed } from '../command.ts';
 import { BACKUP_INTERVAL_MS } from '../effects.ts';
@@ -11,9 +11,13 @@ import { ensure, type Command, type World } from '../world.ts';
 import { anySpare } from './membership.ts';
 import type { Steps } from './step.ts';
 
+function canRecover({ host, isInstalled }: Machine): boolean {
+  return isInstalled || host.takesInvitations;
+}
+
 function recoveryOn(world: World, machine: Machine): Command {
   const invitation = machine.isInstalled ? undefined : world.pick(world.invitations);
-  return { machine, verb: 'recover', invitation, flags: { apply: true, name: machine.name, address: machine.address } };
+  return { machine, verb: 'recover', invitation, flags: { apply: true, ...identityFlags(machine) } };
 }
 
 async function completeRecovery(world: World, command: Command): Promise<string> {
@@ -25,15 +29,22 @@ async function completeRecovery(world: World, command: Command): Promise<string>
     true,
   );
   partition(world, []);
-  await invite(world);
+  if (command.machine.host.takesInvitations) await invite(world);
   return outcome;
+}
+
+/** For a recovery from the backup. */
+function anyOther(world: World): Machine {
+  const spare = anySpare(world);
+  const member = world.pick(world.main.members.map(({ machine }) => machine).filter(canRecover));
+  return spare.host.takesInvitations ? world.pick([spare, member]) : member;
 }
 
 export async function recover(world: World): Promise<string> {
   const running = world.holders().filter(({ host }) => host.run !== undefined);
   const survivors = running.length > 0 ? running : world.holders();
   const isAnew = survivors.length === 0 || (world.main.backedUp !== undefined && world.chance(0.2));
-  const machine = world.pick(isAnew ? [anySpare(world), world.pick(world.main.members).machine] : survivors);
+  const machine = isAnew ? anyOther(world) : world.pick(survivors);
   if (world.spares.includes(machine)) await reinstall(world, machine);
   const command = recoveryOn(world, machine);
   if (world.chance(0.25)) await execute(world, withFlags(command, { apply: undefined }));
@@ -79,9 +90,9 @@ export const RECOVERIES: Steps = {
   'needless-recovery': {
     weight: (world) => world.hasQuorum && 2,
     async run(world) {
-      const absent = world.absent.map(({ machine }) => machine);
+      const absent = world.absent.map(({ machine }) => machine).filter(canRecover);
       const machine = world.pick(
-        absent.length > 0 ? absent : [anySpare(world), anySpare(world), world.pick(world.quorum())],
+        absent.length > 0 ? absent : [anySpare(world), anySpare(world), world.pick(world.quorum())].filter(canRecover),
       );
       return (await pursue(world, recoveryOn(world, machine))).outcome;
     },

@@ -29,13 +29,14 @@ async function configure(world: World): Promise<string> {
   return `all members, ${outcome}`;
 }
 
-async function addBackup(world: World): Promise<string> {
+export async function addBackup(world: World): Promise<string> {
   await mountAll(world);
   const [first, url] = [world.pick(world.quorum()), newBackupUrl(world)];
   await achieve(world, { machine: first, verb: 'configure', flags: { 'backup-to': url } }, true);
-  const [keyFile, invitation] = [copyOfKey(world, first), await invite(world, first)];
+  const [keyFile, invitation] = [copyOfKey(world, first), first.host.takesInvitations && (await invite(world, first))];
   for (const machine of world.holders().filter((each) => each !== first)) {
-    const source = world.chance(0.5) ? { invitation } : { flags: { 'backup-to': url, 'backup-key-file': keyFile } };
+    const source =
+      invitation && world.chance(0.5) ? { invitation } : { flags: { 'backup-to': url, 'backup-key-file': keyFile } };
     await achieve(world, { machine, verb: 'configure', ...source }, true);
   }
   world.main.backup = { url, keyFile };
@@ -90,7 +91,7 @@ async function rotateCa(world: World): Promise<string> {
 }
 
 /** Whatever went before, these commands must not report a health that is not there. */
-async function examine(world: World): Promise<string> {
+export async function examine(world: World): Promise<string> {
   const machine = world.pick(world.holders());
   const ask = async <T>(verb: string): Promise<Partial<T>> => {
     const { text } = await execute(world, {

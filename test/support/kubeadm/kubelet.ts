@@ -2,14 +2,16 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { appendFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parse } from 'yaml';
 
 const POLL_MS = 100;
+/** The pause before a pod's first restart. It doubles, up to the maximum. */
 const BACKOFF_MS = 500;
+const BACKOFF_MS_MAX = 16_000;
 
 export interface Image {
   readonly file: string;
@@ -18,6 +20,8 @@ export interface Image {
   readonly flags?: readonly string[];
   /** The process is killed when it logs this. */
   readonly diesAt?: string;
+  /** In place of this process's variables. */
+  readonly env?: NodeJS.ProcessEnv;
 }
 
 interface Container {
@@ -40,11 +44,14 @@ export class Kubelet {
   /** Manifests that named a pod twice, or could not be read. */
   readonly faults: string[] = [];
   log = '';
+  onStart: ((member: ChildProcess, image: string) => void) | undefined;
   readonly #root: string;
   readonly #imageOf: (name: string) => Image | undefined;
   readonly #uids = new Map<string, string>();
   readonly #loop: Promise<void>;
   #member: ChildProcess | undefined;
+  #backoffMs = 0;
+  #exitMs = 0;
   #isEnded = false;
 
   constructor(root: string, imageOf: (name: string) => Image | undefined) {
@@ -70,18 +77,18 @@ export class Kubelet {
       const pods = this.#pods();
       for (const [name, pod] of pods) if (name !== 'etcd' && this.#uids.get(name) !== pod.uid) this.#logOf(pod);
       const pod = pods.get('etcd');
-      if (this.#member !== undefined && pod?.uid !== this.#uids.get('etcd')) await this.stopMember('SIGTERM');
-      else if (this.#member === undefined && pod !== undefined) {
-        if (pod.uid === this.#uids.get('etcd')) await sleep(BACKOFF_MS);
-        if (this.#pods().get('etcd')?.uid === pod.uid) this.#start(pod);
-      }
+      const isSame = pod?.uid === this.#uids.get('etcd');
+      if (!isSame) this.#backoffMs = 0;
+      if (this.#member !== undefined) {
+        if (!isSame) await this.stopMember('SIGTERM');
+      } else if (pod !== undefined && performance.now() >= this.#exitMs + this.#backoffMs) this.#start(pod);
     }
   }
 
   #pods(): Map<string, Pod> {
     const dir = join(this.#root, 'etc/kubernetes/manifests');
     const pods = new Map<string, Pod>();
-    for (const file of readdirSync(dir).filter((name) => !name.startsWith('.'))) {
+    for (const file of (existsSync(dir) ? readdirSync(dir) : []).filter((name) => !name.startsWith('.'))) {
       try {
         const pod = parse(readFileSync(join(dir, file), 'utf8')) as { spec: { containers: [Container] } };
         const [container] = pod.spec.containers;
@@ -110,14 +117,22 @@ export class Kubelet {
     const image = this.#imageOf(name);
     if (image === undefined) return;
     const path = this.#logOf(pod);
-    const variables = { ...process.env, ...Object.fromEntries(env.map(({ name: key, value }) => [key, value])) };
+    const variables = {
+      ...(image.env ?? process.env),
+      ...Object.fromEntries(env.map(({ name: key, value }) => [key, value])),
+    };
     const words = [...image.args, ...command.slice(1), ...(image.flags ?? [])];
     const member = spawn(image.file, words, { env: variables, stdio: ['ignore', 'ignore', 'pipe'] });
     this.#member = member;
-    member.once('exit', () => (this.#member = undefined));
+    this.onStart?.(member, name);
+    member.once('exit', () => {
+      this.#member = undefined;
+      this.#exitMs = performance.now();
+    });
+    this.#backoffMs = Math.min(BACKOFF_MS_MAX, 2 * this.#backoffMs || BACKOFF_MS);
     createInterface(member.stderr).on('line', (line) => {
       this.log = `${this.log.slice(-4000)}${line}\n`;
-      if (!this.#isEnded) appendFileSync(path, `${new Date().toISOString()} stderr F ${line}\n`);
+      if (!this.#isEnded && existsSync(path)) appendFileSync(path, `${new Date().toISOString()} stderr F ${line}\n`);
       if (image.diesAt !== undefined && line.includes(image.diesAt)) member.kill('SIGKILL');
     });
   }

@@ -1,0 +1,43 @@
+/** The kinds of host on which a life can run. */
+import { etcdSince, type Need } from '../support/needs.ts';
+import { FolderHost } from './folder-host.ts';
+import type { HostKind } from './host.ts';
+import { NodeHost } from './kubeadm/node-host.ts';
+import { adoptNewCluster, NODE_STEPS } from './kubeadm/steps.ts';
+import { ACCIDENTS } from './steps/accidents.ts';
+import { found, MEMBERSHIP } from './steps/membership.ts';
+import { RECOVERIES } from './steps/recoveries.ts';
+import type { Steps } from './steps/step.ts';
+import { UPKEEP } from './steps/upkeep.ts';
+import type { World } from './world.ts';
+
+export type HostName = 'folder' | 'kubeadm';
+
+interface Setup {
+  readonly kind: HostKind;
+  /** Creates `main`. */
+  readonly bootstrap: (world: World) => Promise<void>;
+  readonly steps: Steps;
+  readonly need?: Need;
+}
+
+const STEPS: Steps = { ...ACCIDENTS, ...MEMBERSHIP, ...RECOVERIES, ...UPKEEP };
+/** These steps need `init`, `certs` or an invitation, which kubeadm replaces. */
+const NOT_ON_NODES = new Set([
+  'init-again',
+  'second-cluster',
+  'confuse-clusters',
+  'rehearsal',
+  'certificates',
+  'rotate-ca',
+]);
+
+export const HOSTS: Readonly<Record<HostName, Setup>> = {
+  folder: { kind: (machine) => new FolderHost(machine), bootstrap: found, steps: STEPS },
+  kubeadm: {
+    kind: (machine) => new NodeHost(machine),
+    bootstrap: adoptNewCluster,
+    steps: { ...Object.fromEntries(Object.entries(STEPS).filter(([name]) => !NOT_ON_NODES.has(name))), ...NODE_STEPS },
+    need: etcdSince('3.7'),
+  },
+};
