@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { findBinaries, missingIn } from './compliance/control-plane/binaries.ts';
 import { ControlPlane } from './compliance/control-plane/control-plane.ts';
 import { lacks, program } from '../support/needs.ts';
+import { releaseCommit, releasedTree } from '../support/released-quorate.ts';
 
 const CHART = join(import.meta.dirname, '../../deploy/helm/quorate');
 const WITHOUT_VOLUME = '--set=members=1,persistence.enabled=false,backup.url=file:///backup';
@@ -60,6 +61,28 @@ describe.skipIf(
     await expect.poll(pod, POLL).toBe('Pending{"disk":"none"}');
     await helm('rollback', 'small');
     await expect.poll(pod, POLL).toBe('Running');
+  });
+
+  async function storageOf(name: string): Promise<unknown[]> {
+    const text = await kubectl('get', `statefulset/${name}`, '-o=yaml');
+    return [/ storage: (\S+)/, /--quota-backend-bytes=(\d+)/].map((pattern) => pattern.exec(text)?.[1]);
+  }
+
+  test("a new release's volume holds its quota, also after an upgrade", async () => {
+    await helm('install', 'new', CHART);
+    await helm('upgrade', 'new', CHART);
+    expect(await storageOf('new')).toEqual(['26Gi', '8589934592']);
+  });
+
+  test.skipIf(lacks(releaseCommit('0.4.0')))('an upgrade from 0.4.0 keeps the volume size and the quota', async () => {
+    await helm('install', 'earlier', join(await releasedTree('0.4.0'), 'deploy/helm/quorate'));
+    for (const flag of ['--reuse-values', '--reset-values']) {
+      await helm('upgrade', 'earlier', CHART, flag);
+      expect(await storageOf('earlier')).toEqual(['20Gi', '8589934592']);
+    }
+    const manifests = await helm('template', 'earlier', CHART, '--kube-version=1.34.0');
+    await run(kubectlPath, ['apply', '--server-side', '--field-manager=helm', '-f', '-'], manifests);
+    expect(await storageOf('earlier')).toEqual(['20Gi', '8589934592']);
   });
 
   test('keeps the immutable pod management policy of an existing StatefulSet', async () => {

@@ -11,6 +11,7 @@ import { ability, type Need } from './needs.ts';
 import type { Command } from './server-process.ts';
 
 const REPO = join(import.meta.dirname, '../..');
+const NODE = join(REPO, 'node_modules/.bin/node');
 const run = promisify(execFile);
 
 /** The commit of each release. 0.1.0 reports etcd version 3.6.12, and 0.2.0 reports 3.7.4. */
@@ -49,19 +50,22 @@ async function bringPackages(dir: string): Promise<void> {
   }
 }
 
-/** Builds it outside the repository, once for each checkout, because it links to that checkout's packages. */
 export async function releasedQuorate(release: Release = '0.1.0'): Promise<Command> {
+  return { kind: 'quorate', file: NODE, args: [...nodeOptions, join(await releasedTree(release), 'dist/quorate.mjs')] };
+}
+
+/** Builds it outside the repository, once for each checkout, because it links to that checkout's packages. */
+export async function releasedTree(release: Release): Promise<string> {
   const commit = COMMITS[release];
   const dir = join(tmpdir(), `quorate-release-${commit}-${crc32(REPO).toString(16)}`);
-  const node = join(REPO, 'node_modules/.bin/node');
   if (!existsSync(dir)) {
     const building = `${dir}-${process.pid}`;
     await mkdir(building);
     await run('sh', ['-c', `git archive ${commit} | tar x -C '${building}'`], { cwd: REPO });
     await bringPackages(building);
-    await run(node, [join(building, 'scripts/build.ts')], { cwd: building });
+    await run(NODE, [join(building, 'scripts/build.ts')], { cwd: building });
     // Another test may have been quicker.
     await rename(building, dir).catch(() => rm(building, { recursive: true, force: true }));
   }
-  return { kind: 'quorate', file: node, args: [...nodeOptions, join(dir, 'dist/quorate.mjs')] };
+  return dir;
 }

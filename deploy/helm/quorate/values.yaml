@@ -14,7 +14,9 @@ image:
 persistence:
   # false: the data lives only as long as the pod, and a new pod restores the backup. Requires one member and backup.url.
   enabled: true
-  size: 20Gi
+  # An upgrade cannot change it. Default: the installed size, or 26Gi for a new release, which holds the default quota.
+  # `helm template` and Argo CD cannot see an installed size, and default to 20Gi: set it for a new install there.
+  size: ''
   # Choose a fast class: every write waits for a disk sync. Default: the cluster's default class.
   storageClass: ''
 

@@ -35,6 +35,16 @@ known to be new. Under `helm template`, even the lookup of a list returns nothin
 {{- end }}
 {{- end }}
 
+{{/* Immutable too. A StatefulSet that cannot be looked up may have the default size of 0.4.0. */}}
+{{- define "quorate.volumeSize" -}}
+{{- $claims := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.name" .) | dig "spec" "volumeClaimTemplates" list }}
+{{- if .Values.persistence.size }}{{ .Values.persistence.size }}
+{{- else if $claims }}{{ (first $claims).spec.resources.requests.storage }}
+{{- else if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}26Gi
+{{- else }}20Gi
+{{- end }}
+{{- end }}
+
 {{/* What the members and the restore Jobs share, up to their containers. */}}
 {{- define "quorate.pod" -}}
 serviceAccountName: {{ include "quorate.name" . }}

@@ -145,5 +145,5 @@ spec:
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
-          requests: { storage: {{ quote .Values.persistence.size }} }
+          requests: { storage: {{ include "quorate.volumeSize" . | quote }} }
   {{- end }}
