@@ -64,6 +64,7 @@ describe.skipIf(lacks(KIND, etcdSince('3.6')))('adopt and revert on three nodes'
 
   test('a node that is reset and prepared joins with quorate and the backup', async () => {
     await cp3.sh(`${step('reset')}\nrm -r /etc/kubernetes/quorate; ctr -n k8s.io images rm ${RELEASE_IMAGE}`);
+    await cp1.sh('kubectl delete node cp3');
     await shown(cp3, step('prepare'));
     const key = await cp1.sh('kubeadm init phase upload-certs --upload-certs | tail -n 1');
     await cp3.sh(`${await cp1.sh(`kubeadm token create --print-join-command --certificate-key ${key}`)} ${PATCHES}`);

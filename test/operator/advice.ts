@@ -1,7 +1,9 @@
 /** The operator does what a failed command advises, and tries again. */
 import { renameSync } from 'node:fs';
 import { currentGeneration } from './backup.ts';
+import { settingsOf } from './client.ts';
 import { execute, invite } from './command.ts';
+import { VARIED } from './effects.ts';
 import { boot, mountAll, partition, powerOff } from './events.ts';
 import type { Machine, Result } from './machine.ts';
 import { ensure, type Command, type World } from './world.ts';
@@ -18,6 +20,10 @@ export function withFlags(command: Command, flags: Command['flags']): Command {
 /** Where the host supplies a member's files, they hold its name and address. */
 export function identityFlags({ host, name, address }: Machine): Command['flags'] {
   return host.takesInvitations ? { name, address } : {};
+}
+
+export function backupFlags({ main: { backup } }: World): NonNullable<Command['flags']> {
+  return { 'backup-to': backup?.url, 'backup-key-file': backup?.keyFile };
 }
 
 export function joinOf(machine: Machine, invitation: Command['invitation'], replace?: string): Command {
@@ -49,11 +55,18 @@ const ADVICE: readonly (readonly [string, RegExp, Reaction])[] = [
   ['remove a learner', /if it was abandoned, run `quorate leave --name (\w+)`/, leaveFirst],
   [
     'stop an obsolete member',
-    /stop it if (?:that|its) cluster is (?:obsolete|lost)|, or stop its members|stop all its members first/,
+    /stop it if (?:that|its) cluster is (?:obsolete|lost)|, or stop its members|stop all its members first|stop the obsolete one/,
     stopObsolete,
   ],
   ['start the missing voters', /start the missing voters|to add one: start |reconnect to it/, startVoters],
   ['use configure', /`quorate configure` changes settings/, configureInstead],
+  ['configure first', /values to `quorate configure` here/, configureFirst],
+  [
+    'add --endpoints',
+    /run `quorate recover` first, or give --endpoints/,
+    (world, command) =>
+      world.hasQuorum ? withFlags(command, { endpoints: world.pick(world.quorum()).url }) : undefined,
+  ],
 ];
 
 export interface Pursued extends Result {
@@ -181,6 +194,14 @@ async function startVoters(world: World, command: Command): Promise<Command | un
   if (!missing.some(({ host, isCutOff }) => host.run === undefined || isCutOff)) return undefined;
   partition(world, []);
   await boot(world, missing);
+  return command;
+}
+
+async function configureFirst(world: World, command: Command): Promise<Command | undefined> {
+  if (!world.hasQuorum) return undefined;
+  const shown = await settingsOf(world.pick(world.quorum()));
+  const settings = Object.fromEntries(Object.keys(VARIED).map((name) => [name, Number(shown[name])]));
+  await pursue(world, { machine: command.machine, verb: 'configure', settings, flags: backupFlags(world) });
   return command;
 }
 

@@ -135,10 +135,11 @@ class Join {
     const { obstacles, warnings } = compareSettings(settingsToShow(planned.config, backupKeyIdOf(settings)), voters);
     for (const warning of warnings) context.report.warn(warning);
     if (obstacles.length === 0) return;
-    throw new Refusal(
-      `the settings do not fit the running cluster: ${obstacles.join('; ')}. Run \`quorate invite\` again on such a ` +
-        'member, or give its values with --settings, --backup-to and --backup-key-file',
-    );
+    const remedy =
+      context.host.layout.pod === undefined
+        ? 'Run `quorate invite` again on such a member, or give its values with --settings, --backup-to and --backup-key-file'
+        : "First give that member's values to `quorate configure` here, with --set, --backup-to and --backup-key-file";
+    throw new Refusal(`the settings do not fit the running cluster: ${obstacles.join('; ')}. ${remedy}`);
   }
 
   async #checkBackup(): Promise<void> {

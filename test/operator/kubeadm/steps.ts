@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { RELEASE_IMAGE } from '#tools/cluster/kubeadm/images.ts';
 import { ETCD_IMAGE, readKubeadmConfig } from '../../support/kubeadm/node-folder.ts';
-import { achieve, joinOf, pursue, withFlags } from '../advice.ts';
+import { achieve, backupFlags, joinOf, pursue, withFlags } from '../advice.ts';
 import { execute, succeed } from '../command.ts';
 import { clone, mountAll, partition, powerOff, reinstall } from '../events.ts';
 import type { Machine } from '../machine.ts';
@@ -23,10 +23,6 @@ type Verb = keyof typeof IMAGES;
 function switchOf(machine: Machine, verb: Verb): Command {
   const file = verb === 'adopt' ? nodeOf(machine).system.path('image.tar') : undefined;
   return { machine, verb, flags: { apply: true, 'image-file': file } };
-}
-
-function backupFlags({ main: { backup } }: World): NonNullable<Command['flags']> {
-  return { 'backup-to': backup?.url, 'backup-key-file': backup?.keyFile };
 }
 
 function ensureRuns(machine: Machine, image: string, after: string): void {

@@ -4,7 +4,7 @@ import type { Installed } from '../config-file.ts';
 import { knownPeerUrls, locateCluster, type ClusterAddress } from '../identity.ts';
 import { findMember } from '../leave.ts';
 import { briefly, Refusal, retry, type Context } from '../steps.ts';
-import { endpointsOf, type ClusterView } from '../view.ts';
+import { endpointsOf, servingVoters, type ClusterView } from '../view.ts';
 
 /** `given` are the operator's endpoints, which decide. */
 export function findCluster(context: Context, installed: Installed, given: readonly string[]): Promise<ClusterAddress> {
@@ -20,7 +20,7 @@ export function findCluster(context: Context, installed: Installed, given: reado
           '--endpoints. To add a node, use `kubeadm join`',
       );
     if (fitting.some(({ clusterId }) => clusterId !== found.clusterId)) {
-      const all = new Set(fitting.map((view) => `${view.clusterId} at ${endpointsOf(view.members).join()}`));
+      const all = new Set(fitting.map((view) => `${view.clusterId} at ${endpointsOf(servingVoters(view)).join()}`));
       throw new Refusal(`several clusters serve (${[...all].join('; ')}): stop the obsolete one, or give --endpoints`);
     }
     return { endpoints: endpointsOf(found.members), clusterId: found.clusterId };
