@@ -48,9 +48,9 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'etcd-3.5',
-    summary: "The API tests' expectations on Debian's etcd 3.5",
-    script: ['test', 'test/conformance'],
-    env: { TARGET: 'etcd', ETCD_BIN_DIR: '' },
+    summary: "The API tests' expectations, and adopt and revert, on Debian's etcd 3.5",
+    script: ['test', 'test/conformance', 'test/integration/kubeadm'],
+    env: { TARGET: 'etcd', ETCD_BIN_DIR: '', QUORATE_KILL_EVERY_STEP: '1' },
   },
   {
     name: 'etcd-3.8',

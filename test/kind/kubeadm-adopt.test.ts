@@ -76,7 +76,8 @@ describe.skipIf(lacks(KIND, etcdSince('3.6')))('adopt and revert on three nodes'
     await cp1.sh(
       'kubectl create namespace shop; kubectl -n shop create configmap prices; kubectl delete namespace shop',
     );
-    await shown(cp2, 'quorate undo --namespace shop --apply');
+    const options = /--deletion=\S+ --namespace=shop/.exec(await shown(cp2, 'quorate undo'))?.[0];
+    await shown(cp2, `quorate undo ${options} --apply`);
     expect(await eventually(() => cp1.sh('kubectl -n shop get configmap prices'))).toContain('prices');
   });
 

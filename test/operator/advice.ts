@@ -201,7 +201,9 @@ async function configureFirst(world: World, command: Command): Promise<Command |
   if (!world.hasQuorum) return undefined;
   const shown = await settingsOf(world.pick(world.quorum()));
   const settings = Object.fromEntries(Object.keys(VARIED).map((name) => [name, Number(shown[name])]));
-  await pursue(world, { machine: command.machine, verb: 'configure', settings, flags: backupFlags(world) });
+  const { machine } = command;
+  await powerOff(world, [machine]);
+  await achieve(world, { machine, verb: 'configure', settings, flags: backupFlags(world) }, world.isHealthy);
   return command;
 }
 

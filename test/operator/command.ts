@@ -18,6 +18,8 @@ export async function execute(world: World, command: Command): Promise<Result> {
   world.log(`${machine.name}# quorate ${words.join(' ')} ${JSON.stringify(command.settings) ?? ''}`);
   const result = await machine.quorate(words, (text) => world.log(`    ${text}`));
   const endMs = Date.now();
+  const [fault] = machine.host.faults ?? [];
+  ensure(fault === undefined, 'effect', `after ${verb} on ${machine.name}: ${fault}`);
   const isApplied = result.status === 0 && (verb !== 'recover' || flags['apply'] === true);
   world.count('command', flags['apply'] === true ? `${verb} --apply` : verb, `exit ${result.status}`);
   if (isApplied && /Recovered all|Creating a cluster|is a voter\./.test(result.text)) await awaitReady(machine);
@@ -53,7 +55,8 @@ function stateBefore(world: World, { machine, verb, flags = {}, invitation }: Co
     return [cluster, { members: cluster.members, quorum, needsMachine }] as const;
   });
   const target = verb === 'join' ? (invitation?.cluster ?? world.main) : own;
-  return { identity, target, run: machine.host.run, clusters: new Map(states), startMs: Date.now() };
+  const { run, cacheStarts } = machine.host;
+  return { identity, target, run, cacheStarts, clusters: new Map(states), startMs: Date.now() };
 }
 
 function wordsOf(world: World, command: Command, target: Cluster): string[] {

@@ -5,7 +5,7 @@ import { readBackupKey } from '#adapters/backup/key.ts';
 import { longestPauseMs } from './backup.ts';
 import { keysOf, settingsOf } from './client.ts';
 import { reinstall } from './events.ts';
-import type { Run } from './host.ts';
+import type { Host, Run } from './host.ts';
 import type { Machine } from './machine.ts';
 import { awaited, observe, requireWrite } from './observe.ts';
 import { ensure, type Cluster, type Command, type Identity, type Member, type World } from './world.ts';
@@ -26,6 +26,7 @@ export interface Before {
   /** Of the command's machine. */
   readonly identity: Identity | undefined;
   readonly run: Run | undefined;
+  readonly cacheStarts: Host['cacheStarts'];
   readonly clusters: ReadonlyMap<Cluster, { members: readonly Member[]; quorum: Machine[]; needsMachine: boolean }>;
   readonly startMs: number;
 }
@@ -51,18 +52,25 @@ export async function checkEffect(world: World, success: Success): Promise<void>
   await EFFECTS[success.command.verb]?.(world, success);
 }
 
-async function checkInputs({ machine, verb, flags = {}, settings }: Command): Promise<void> {
-  const { san, set, 'backup-to': url, 'backup-key-file': keyFile = settings?.['backup-key-file'] } = flags;
+/** Those of VARIED that the command gives. */
+function askedSettings({ flags: { set } = {}, settings }: Command): [string, string][] {
   const asked: Record<string, unknown> = {
     ...settings,
     ...(typeof set === 'string' && Object.fromEntries([set.split('=')])),
   };
+  return Object.keys(VARIED)
+    .filter((name) => name in asked)
+    .map((name) => [name, String(asked[name])]);
+}
+
+async function checkInputs(command: Command): Promise<void> {
+  const { machine, verb, flags = {}, settings } = command;
+  const { san, 'backup-to': url, 'backup-key-file': keyFile = settings?.['backup-key-file'] } = flags;
   const config = readFileSync(machine.host.paths.config, 'utf8');
   const actual = machine.isReady ? await settingsOf(machine) : undefined;
   const holds = (name: string, isMet: boolean): void =>
     ensure(isMet, 'effect', `${verb} on ${machine.name} has succeeded, but its ${name} is not in effect`);
-  for (const name of Object.keys(VARIED).filter((each) => each in asked)) {
-    const value = String(asked[name]);
+  for (const [name, value] of askedSettings(command)) {
     holds(name, new RegExp(`${name}\\W+${value}\\b`).test(config) && (actual === undefined || actual[name] === value));
   }
   if (typeof url === 'string') holds('backup', config.includes(url) && (!actual || actual['backup-key'] !== undefined));
@@ -77,6 +85,15 @@ async function checkInputs({ machine, verb, flags = {}, settings }: Command): Pr
 
 export function certificateOf({ host }: Machine): X509Certificate {
   return new X509Certificate(readFileSync(host.paths.serverCert));
+}
+
+function checkCachesDropped({ machine, verb }: Command, { cacheStarts = {} }: Before): void {
+  for (const [name, starts] of Object.entries(cacheStarts))
+    ensure(
+      machine.host.cacheStarts?.[name] !== starts,
+      'effect',
+      `${name} keeps its cache of the old history after ${verb}`,
+    );
 }
 
 async function initialized(world: World, { command, before }: Success): Promise<void> {
@@ -112,6 +129,7 @@ async function joined(world: World, { command, before, text }: Success): Promise
   ensure(self?.name === (flags['name'] ?? self?.name), 'effect', `the new member has the name ${self?.name}`);
   await checkInputs(command);
   if (before.clusters.get(target)?.members.some(({ id, isLearner }) => id === self?.id && !isLearner) === true) return;
+  checkCachesDropped(command, before);
   const kept = target.members.find((each) => each !== self && [each.name, each.id].includes(String(flags['replace'])));
   ensure(kept === undefined, 'effect', `join has not replaced ${kept?.name}`);
   const peers = world.quorum(target).filter((peer) => peer !== machine);
@@ -133,11 +151,13 @@ function left(_world: World, { command: { machine, flags = {} }, before }: Succe
   if (named === undefined) ensure(!machine.isReady, 'effect', `${machine.name} still serves after leave`);
 }
 
-async function configured(_world: World, { command, before }: Success): Promise<void> {
+async function configured(world: World, { command, before, text }: Success): Promise<void> {
   const { machine, flags = {} } = command;
   if (flags['dry-run'] === true)
     return ensure(machine.host.run === before.run, 'effect', 'a dry run has restarted the member');
   await checkInputs(command);
+  if (text.includes('so kubeadm keeps them'))
+    for (const [name, value] of askedSettings(command)) world.keptByKubeadm.set(name, value);
 }
 
 function invited(_world: World, { command: { flags = {} }, before }: Success): void {
@@ -160,6 +180,7 @@ async function recovered(world: World, success: Success): Promise<void> {
   const { cluster } = world.identities.get(machine)!;
   ensure(!before.clusters.has(cluster), 'effect', 'recover has created no cluster');
   await checkInputs(command);
+  checkCachesDropped(command, before);
   if (world.hasQuorum) return discardFork(world, success);
   const promised = Number(/Recovered all writes up to revision (\d+)/.exec(text)?.[1]);
   ensure(promised === Number(flags['at-revision'] ?? promised), 'effect', `recover has restored revision ${promised}`);

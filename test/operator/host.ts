@@ -27,6 +27,10 @@ export interface Host {
   readonly takesInvitations: boolean;
   /** Further variables of the commands. */
   readonly environment?: NodeJS.ProcessEnv;
+  /** The number of starts of each program on the machine that caches the store's data. */
+  readonly cacheStarts?: Readonly<Record<string, number | undefined>> | undefined;
+  /** Files that the host could not use. */
+  readonly faults?: readonly string[];
   /** undefined while the member is down. */
   readonly run: Run | undefined;
   /** As the campaign sees them, below the machine's `disk`. */

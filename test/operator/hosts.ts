@@ -7,7 +7,7 @@ import { adoptNewCluster, NODE_STEPS } from './kubeadm/steps.ts';
 import { ACCIDENTS } from './steps/accidents.ts';
 import { found, MEMBERSHIP } from './steps/membership.ts';
 import { RECOVERIES } from './steps/recoveries.ts';
-import type { Steps } from './steps/step.ts';
+import type { Step, Steps } from './steps/step.ts';
 import { UPKEEP } from './steps/upkeep.ts';
 import type { World } from './world.ts';
 
@@ -23,21 +23,16 @@ interface Setup {
 
 const STEPS: Steps = { ...ACCIDENTS, ...MEMBERSHIP, ...RECOVERIES, ...UPKEEP };
 /** These steps need `init`, `certs` or an invitation, which kubeadm replaces. */
-const NOT_ON_NODES = new Set([
-  'init-again',
-  'second-cluster',
-  'confuse-clusters',
-  'rehearsal',
-  'certificates',
-  'rotate-ca',
-]);
+const NOT_ON_NODES = ['init-again', 'second-cluster', 'confuse-clusters', 'rehearsal', 'certificates', 'rotate-ca'].map(
+  (name): [string, Step] => [name, { ...STEPS[name]!, weight: () => false }],
+);
 
 export const HOSTS: Readonly<Record<HostName, Setup>> = {
   folder: { kind: (machine) => new FolderHost(machine), bootstrap: found, steps: STEPS },
   kubeadm: {
     kind: (machine) => new NodeHost(machine),
     bootstrap: adoptNewCluster,
-    steps: { ...Object.fromEntries(Object.entries(STEPS).filter(([name]) => !NOT_ON_NODES.has(name))), ...NODE_STEPS },
+    steps: { ...STEPS, ...Object.fromEntries(NOT_ON_NODES), ...NODE_STEPS },
     need: etcdSince('3.7'),
   },
 };

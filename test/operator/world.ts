@@ -89,6 +89,8 @@ export class World {
   readonly history: Command[] = [];
   /** Members that need not write the backup: a command has warned of it, or they have lost the volume since. */
   readonly excused = new Set<Machine>();
+  /** The settings of which `configure` has said that kubeadm keeps them. */
+  readonly keptByKubeadm = new Map<string, string>();
   readonly counts: Record<string, number> = {};
   /** The cluster that the operator cares for. */
   main: Cluster = { id: '', members: [], owed: new Map() };

@@ -35,6 +35,8 @@ export interface ConfigureRequest {
   readonly given: Given;
   /** Supplies the backup's URL, key and variables. */
   readonly invitation?: Invitation | undefined;
+  /** The cluster that the settings must fit. Default: that of the member's data. */
+  readonly cluster?: ClusterAddress | undefined;
   readonly allowsDowntime?: boolean;
   readonly isDryRun?: boolean;
 }
@@ -57,7 +59,7 @@ interface Change {
 export async function configure(context: Context, request: ConfigureRequest): Promise<Configured> {
   const installed = configFile.requireInstalled(context.host.layout);
   await requireOriginal(context.host, installed);
-  const cluster = await locateCluster(context);
+  const cluster = request.cluster ?? (await locateCluster(context));
   const api = context.connect();
   const view = await retry(briefly(context), () => observeQuorum(api, cluster.endpoints, cluster.clusterId))
     .catch(() => api.observe(cluster.endpoints, cluster.clusterId))

@@ -138,7 +138,7 @@ class Join {
     const remedy =
       context.host.layout.pod === undefined
         ? 'Run `quorate invite` again on such a member, or give its values with --settings, --backup-to and --backup-key-file'
-        : "First give that member's values to `quorate configure` here, with --set, --backup-to and --backup-key-file";
+        : "Stop this node's member, and give the cluster's values to `quorate configure` here, with --set, --backup-to and --backup-key-file";
     throw new Refusal(`the settings do not fit the running cluster: ${obstacles.join('; ')}. ${remedy}`);
   }
 

@@ -70,9 +70,12 @@ describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 
 
     // It converts the data and commits entries, but no client reaches it.
     const flags = [`--listen-client-urls=https://127.0.0.1:${cp1.port + 4}`];
-    cp1.images.set(OTHER_IMAGE, { ...quorateCommand(), flags, diesAt: 'ready to serve client requests' });
+    const failing = { ...quorateCommand(), flags, diesAt: 'ready to serve client requests' };
+    // The first start lasts until the version has risen. That of etcd 3.7 cannot rise.
+    cp1.images.set(OTHER_IMAGE, etcdIsAtLeast('3.7') ? failing : { ...failing, diesAt: 'updated cluster version' });
+    cp1.kubelet.onStart = () => void cp1.images.set(OTHER_IMAGE, failing);
     const failed = await cp1.interrupted(1, 'adopt', '--image', OTHER_IMAGE, ...APPLY);
-    expect(failed).toContain('cp1 is back on etcd');
+    expect(failed).toMatch(/exits at each start.*cp1 is back on etcd/);
     expect(existsSync(cp1.path('var/lib/etcd/etcd-original'))).toBe(true);
     expect(cp1.manifest).toBe(original);
     await writer.expectNoLoss();

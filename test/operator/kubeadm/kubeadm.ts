@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:https';
-import { parse } from 'yaml';
 import { Authority, newKey } from '#tools/cluster/authority.ts';
 import { Manifest } from '#tools/cluster/kubeadm/manifest.ts';
 import { etcdManifest, readKubeadmConfig, writeKubeadmConfig } from '../../support/kubeadm/node-folder.ts';
@@ -96,8 +95,9 @@ function manifestOf(machine: Machine, initialCluster: string): Manifest {
   if (imageTag !== undefined) manifest.set(['image'], `${imageRepository}/etcd:${imageTag}`);
   for (const flag of extraArgs) manifest.setFlag(flag.name, flag.value);
   if (!existsSync(disk.path(PATCH))) return manifest;
-  const { spec } = parse(disk.read(PATCH)) as { spec: { volumes: { name: string; hostPath: { path: string } }[] } };
-  for (const volume of spec.volumes) manifest.setVolume(volume.name, volume.hostPath.path);
+  const patch = new Manifest(disk.read(PATCH));
+  for (const mount of patch.container.volumeMounts ?? [])
+    manifest.setVolume(mount.name, patch.hostPathOf(mount.mountPath));
   return manifest;
 }
 

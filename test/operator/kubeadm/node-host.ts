@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { RELEASE_IMAGE } from '#tools/cluster/kubeadm/images.ts';
 import type { Credentials } from '#tools/cluster/view.ts';
 import { Kubelet, type Image } from '../../support/kubeadm/kubelet.ts';
-import { ETCD_IMAGE, NodeFolder } from '../../support/kubeadm/node-folder.ts';
+import { COMPONENTS, ETCD_IMAGE, NodeFolder } from '../../support/kubeadm/node-folder.ts';
 import { etcdToolPath } from '../../support/real-etcd.ts';
 import { until } from '../../support/until.ts';
 import { runOf, type Host, type Run } from '../host.ts';
@@ -56,6 +56,14 @@ export class NodeHost implements Host {
       backupKey: disk.path(`${PKI}/backup.key`),
       serverCert: disk.path(`${PKI}/server.crt`),
     };
+  }
+
+  get cacheStarts(): Host['cacheStarts'] {
+    return Object.fromEntries(COMPONENTS.map((name) => [name, this.kubelet.starts.get(name)]));
+  }
+
+  get faults(): readonly string[] {
+    return this.kubelet.faults;
   }
 
   credentials(): Credentials {

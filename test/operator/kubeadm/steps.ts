@@ -3,12 +3,14 @@ import { fileURLToPath } from 'node:url';
 import { RELEASE_IMAGE } from '#tools/cluster/kubeadm/images.ts';
 import { ETCD_IMAGE, readKubeadmConfig } from '../../support/kubeadm/node-folder.ts';
 import { achieve, backupFlags, joinOf, pursue, withFlags } from '../advice.ts';
+import { settingsOf } from '../client.ts';
 import { execute, succeed } from '../command.ts';
 import { clone, mountAll, partition, powerOff, reinstall } from '../events.ts';
 import type { Machine } from '../machine.ts';
 import { requireWrite } from '../observe.ts';
 import { mend } from '../steps/accidents.ts';
 import { anySetting, anySpare, MEMBERSHIP, RAFT_TIMING } from '../steps/membership.ts';
+import { RECOVERIES } from '../steps/recoveries.ts';
 import type { Steps } from '../steps/step.ts';
 import { addBackup, examine } from '../steps/upkeep.ts';
 import { ensure, type Command, type World } from '../world.ts';
@@ -50,8 +52,12 @@ async function switchNode(world: World, machine: Machine, verb: Verb): Promise<v
 
 async function tryBrokenImage(world: World, machine: Machine, verb: Verb): Promise<void> {
   const { image } = nodeOf(machine);
-  const { status } = await pursue(world, { machine, verb, flags: { apply: true, image: BROKEN_IMAGE } });
-  ensure(status === 1, 'effect', `${verb} exits with ${status} for an image that cannot start`);
+  const { status, text } = await pursue(world, { machine, verb, flags: { apply: true, image: BROKEN_IMAGE } });
+  ensure(
+    status === 1 && text.includes('is back on'),
+    'effect',
+    `${verb} has not returned from a broken image: ${text}`,
+  );
   ensureRuns(machine, image, `a failed ${verb}`);
   world.count('check', 'returns from a broken image');
 }
@@ -77,9 +83,13 @@ async function revertAndAdopt(world: World): Promise<string> {
   return machines.length === world.holders().length ? 'all nodes' : 'one node';
 }
 
-/** The stand-in pod sees every folder, so the check of the backup would miss a lost mount. */
-function ensureKept(world: World, machine: Machine, after: string): void {
+/** Checks a manifest that kubeadm has written. */
+async function ensureKept(world: World, machine: Machine, after: string): Promise<void> {
   ensureRuns(machine, RELEASE_IMAGE, after);
+  const shown = await settingsOf(machine);
+  for (const [name, value] of world.keptByKubeadm)
+    ensure(shown[name] === value, 'effect', `${machine.name} has the ${name} ${shown[name]} after ${after}`);
+  // The stand-in pod sees every folder, so the check of the backup would miss a lost mount.
   const dir = world.main.backup && fileURLToPath(world.main.backup.url);
   const isMounted = dir === undefined || installedManifest(machine).hostPathOf(dir) === dir;
   ensure(isMounted, 'backup', `the pod of ${machine.name} does not mount the backup after ${after}`);
@@ -90,7 +100,7 @@ async function addNode(world: World, machine: Machine): Promise<string> {
   nodeOf(machine).system.writePrograms();
   await succeed(world, withFlags(switchOf(machine, 'adopt'), backupFlags(world)));
   await kubeadmJoin(world, machine);
-  ensureKept(world, machine, 'kubeadm join');
+  await ensureKept(world, machine, 'kubeadm join');
   return 'by kubeadm';
 }
 
@@ -129,8 +139,8 @@ async function useClone(world: World): Promise<string> {
     joinOf(machine, undefined),
     { machine, verb: 'configure', settings: anySetting(world) },
   ]);
-  const { status } = await execute(world, command);
-  ensure(status !== 0, 'effect', `${command.verb} takes a clone for the original`);
+  const { status, text } = await execute(world, command);
+  ensure(status !== 0, 'effect', `${command.verb} takes a clone for the original: ${text}`);
   await reinstall(world, machine);
   return `${command.verb} refused`;
 }
@@ -138,7 +148,7 @@ async function useClone(world: World): Promise<string> {
 async function upgrade(world: World): Promise<string> {
   for (const machine of world.holders()) {
     await kubeadmUpgrade(world, machine);
-    ensureKept(world, machine, 'kubeadm upgrade');
+    await ensureKept(world, machine, 'kubeadm upgrade');
   }
   return 'done';
 }
@@ -149,6 +159,7 @@ export const NODE_STEPS: Steps = {
     leadsTo: ['join', 'upgrade', 'revert', 'lose-quorum'],
     run: join,
   },
+  recover: { ...RECOVERIES['recover']!, leadsTo: ['old-machines-boot', 'join', 'repeat', 'add-backup', 'configure'] },
   replace: { ...MEMBERSHIP['replace']!, run: replace },
   leave: { ...MEMBERSHIP['leave']!, run: leave },
   clone: { ...MEMBERSHIP['clone']!, run: useClone },

@@ -5,7 +5,7 @@ const FOLLOW_UP_CHANCE = 0.65;
 
 /** Takes `wanted` if that step is possible. */
 export function drawStep(world: World, steps: Steps, previous: string, wanted: string | undefined): string {
-  const weightOf = (name: string): number => Number(steps[name]?.weight(world) ?? 0);
+  const weightOf = (name: string): number => Number(steps[name]!.weight(world));
   const followUps = world.chance(FOLLOW_UP_CHANCE) ? (steps[previous]?.leadsTo ?? []) : [];
   for (const names of [wanted === undefined ? [] : [wanted], followUps]) {
     const possible = names.filter((name) => weightOf(name) > 0);

@@ -5,7 +5,7 @@ import { isKubeadm } from '../../cluster/kubeadm/host.ts';
 import type { Context } from '../../cluster/steps.ts';
 import { text, type Args } from '../data/command-parts.ts';
 import { givenSettings, locked, readInvitation, type Outcome } from './context.ts';
-import { recordSettings, requireAdopted } from './kubeadm.ts';
+import { clusterToJoin, recordSettings, requireAdopted } from './kubeadm.ts';
 
 const NEXT = 'Next: `quorate configure` on each remaining machine, one at a time. Then store a new invitation.';
 
@@ -26,13 +26,14 @@ export async function runConfigure(context: Context, args: Args): Promise<Outcom
   const request = {
     given: { ...given, options },
     invitation: 'invitation' in args ? await readInvitation(text(args, 'invitation') || '-') : undefined,
+    cluster: isKubeadm(host) ? await clusterToJoin({ ...context, host }) : undefined,
     allowsDowntime: args['allow-downtime'] === true,
     isDryRun: args['dry-run'] === true,
   };
   const result = await locked(context, () => configure(context, request));
   const isChanged = result.state !== 'unchanged' && result.state !== 'planned';
   const rest = isKubeadm(host)
-    ? await recordSettings({ ...context, host }, Object.keys(options), result)
+    ? await recordSettings({ ...context, host }, Object.keys(options), result, request.cluster)
     : { lines: isChanged ? [NEXT] : [], json: {} };
   return {
     ...rest,

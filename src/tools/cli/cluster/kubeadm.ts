@@ -5,17 +5,19 @@ import { requireInstalled } from '../../cluster/config-file.ts';
 import type { Configured } from '../../cluster/configure.ts';
 import { isFile } from '../../cluster/files.ts';
 import { shellWord } from '../../cluster/host.ts';
-import { locateCluster } from '../../cluster/identity.ts';
+import { locateCluster, type ClusterAddress } from '../../cluster/identity.ts';
 import { adopt, revert, type Switched, type SwitchRequest } from '../../cluster/kubeadm/adopt.ts';
 import { isAdopted } from '../../cluster/kubeadm/adoption.ts';
 import { runsQuorate } from '../../cluster/kubeadm/checks.ts';
 import { awaitControlPlane } from '../../cluster/kubeadm/control-plane.ts';
+import { findCluster } from '../../cluster/kubeadm/find-cluster.ts';
 import { isKubeadm, type KubeadmHost } from '../../cluster/kubeadm/host.ts';
 import type { ImageChoice } from '../../cluster/kubeadm/image-step.ts';
 import { IMAGE_FILE, RELEASE_IMAGE } from '../../cluster/kubeadm/images.ts';
 import { KubeadmConfig, patchAdvice } from '../../cluster/kubeadm/kubeadm-config.ts';
 import type { NodeContext } from '../../cluster/kubeadm/member.ts';
 import { preparationSteps } from '../../cluster/kubeadm/prepare.ts';
+import { findMember } from '../../cluster/leave.ts';
 import { peerUrlOf } from '../../cluster/machine.ts';
 import { realPathOf } from '../../cluster/program.ts';
 import { briefly, observeQuorum, retry, runSteps, type Context, type Reporter } from '../../cluster/steps.ts';
@@ -124,7 +126,10 @@ export function requireAdopted({ node, layout }: KubeadmHost): void {
 export function checkNodeSetup(host: KubeadmHost, args: Args, report: Reporter): void {
   const given = [...FROM_MANIFEST, ...BACKUP_OPTIONS, 'store-credentials'].find((name) => name in args);
   if (given !== undefined)
-    throw new BadArguments(`omit --${given}: on a kubeadm node, the settings are those of the manifest`);
+    throw new BadArguments(
+      `omit --${given}: on a kubeadm node, the settings are those of the manifest. ` +
+        '`quorate configure` changes them, and `kubeadm join` adds a node under another name or address',
+    );
   requireAdopted(host);
   const installed = requireInstalled(host.layout);
   if (peerUrlOf({ ...installed.machine, extraNames: [] }) !== installed.peerUrl)
@@ -149,11 +154,21 @@ export async function withControlPlane(context: Context, outcome: Outcome): Prom
   }
 }
 
+/** For `configure`. A stopped member may hold the data of a cluster that a recovery has replaced. */
+export async function clusterToJoin(
+  context: Context & { readonly host: KubeadmHost },
+): Promise<ClusterAddress | undefined> {
+  const { node, layout } = context.host;
+  if (!node.isStopped) return undefined;
+  return findCluster({ ...context, timeoutMs: 0 }, requireInstalled(layout), []).catch(() => undefined);
+}
+
 /** After `configure`. Once no member differs, it copies the flags in `names` and the backup to kubeadm-config. */
 export async function recordSettings(
   context: Context & { readonly host: KubeadmHost },
   names: readonly string[],
   { state, differing }: Configured,
+  cluster: ClusterAddress | undefined,
 ): Promise<Outcome> {
   const { node } = context.host;
   if (state === 'planned') return { lines: [], json: {} };
@@ -164,8 +179,10 @@ export async function recordSettings(
   });
   const next = 'Next: the same on each remaining node, one at a time';
   try {
-    const { endpoints, clusterId } = await locateCluster(context);
+    const { endpoints, clusterId } = cluster ?? (await locateCluster(context));
     const view = await retry(briefly(context), () => observeQuorum(context.connect(), endpoints, clusterId));
+    if (findMember(view, requireInstalled(context.host.layout)) === undefined)
+      return outcome('waiting', `Cluster ${view.clusterId} does not list this member. Next: \`quorate join\`.`);
     const remaining = new Set([
       ...differing.map(({ name }) => name),
       ...view.members.filter((each) => !runsQuorate(each)).map(labelOf),
