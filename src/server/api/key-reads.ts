@@ -48,6 +48,7 @@ export class KeyReads {
         ? this.#slot.hasFreeSlot && this.#fits()
         : this.#isWithin(SMALL_FACTOR) && (this.#slot.hasFreeSlot || !this.#slot.hasWaiters(caller.connection));
     if (isAdmitted) this.#count(bytes);
+    else this.#budget.noteGarbage(bytes);
     return isAdmitted;
   }
 

@@ -85,7 +85,7 @@ interface Progress {
 }
 
 export class MemoryBudget {
-  /** Called after every TURNOVER_BYTES that the clients have sent. */
+  /** Called after every TURNOVER_BYTES of garbage. */
   onTurnover: (() => void) | undefined;
   readonly pool: ClientPool;
   readonly requests: RequestGate;
@@ -192,10 +192,10 @@ export class MemoryBudget {
   }
 
   /**
-   * Records bytes that were read from a socket. Their buffers become garbage, even those of a refused request, and one
-   * event-loop iteration may read 2 MiB from every socket.
+   * Records buffers that no limit counts: what was read from a socket, and responses that were dropped. One event-loop
+   * iteration may read 2 MiB from every socket, and run thousands of reads.
    */
-  received(bytes: number): void {
+  noteGarbage(bytes: number): void {
     this.#turnoverBytes += bytes;
     if (this.#turnoverBytes < TURNOVER_BYTES) return;
     this.#turnoverBytes = 0;

@@ -229,7 +229,7 @@ export class JsonGateway {
     for await (const chunk of request.body) {
       const wasSmall = body.length <= LARGE_BODY_BYTES;
       body.push(chunk);
-      this.#held.received(chunk.length);
+      this.#held.noteGarbage(chunk.length);
       if (body.length > this.bodyBytesMax) throw tooLarge(body.length, this.#calls.maxReceiveBytes);
       held.changed(Math.max(0, body.capacity - held.heldBytes));
       if (!wasSmall) held.noteProgress(chunk.length);

@@ -135,7 +135,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.#timers = new ConnectionTimers(this, options);
     options.held.join(this);
     socket.on('data', (chunk: Buffer) => {
-      options.held.received(chunk.length);
+      options.held.noteGarbage(chunk.length);
       this.#readScheduler.feed(chunk);
     });
     socket.on('drain', () => this.#onDrain());

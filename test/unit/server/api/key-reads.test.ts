@@ -33,6 +33,15 @@ test.each([
   expect(reads.admit(callerOf('a'), bytes)).toBe(true);
 });
 
+test('the dropped responses of a batch can be collected before the batch ends', () => {
+  const { budget, reads } = rig();
+  let checks = 0;
+  budget.onTurnover = () => void checks++;
+  budget.changed(9 * MIB);
+  for (let i = 0; i < 100; i++) reads.admit(callerOf('a'), MIB);
+  expect(checks).toBe(100);
+});
+
 test('a large read waits until clients have read their responses, and a small one of another client does not', async () => {
   const { budget, reads, advance } = rig();
   budget.changed(9 * MIB);
