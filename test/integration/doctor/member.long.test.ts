@@ -336,16 +336,12 @@ describe('doctor', { concurrent: true }, () => {
     const blind = await examine(other.server);
     expect(blind.authentication).toMatch(/^warning .*without any credentials/);
     expect(blind.backup).toMatch(/^unknown .*cannot read the metrics/);
-    expect(
-      (await examine(other.server, `--metrics-urls=${http}`, '--skip=backup')).problems,
-    ).toEqual([]);
+    expect((await examine(other.server, `--metrics-urls=${http}`, '--skip=backup')).problems).toEqual([]);
 
     await other.client.unary('etcdserverpb.Auth', 'UserAdd', { name: 'root', password: 'secret' });
     await other.client.unary('etcdserverpb.Auth', 'UserGrantRole', { user: 'root', role: 'root' });
     await other.client.unary('etcdserverpb.Auth', 'AuthEnable', {});
-    expect((await examine(other.server)).members).toMatch(
-      /^unknown \[\] http.*user name is empty/,
-    );
+    expect((await examine(other.server)).members).toMatch(/^unknown \[\] http.*user name is empty/);
 
     await terminate(server);
     const partial = await examine(twin.server, `--endpoints=${server.clientUrl}`);
