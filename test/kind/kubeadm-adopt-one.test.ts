@@ -3,13 +3,15 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { RELEASE_IMAGE } from '#tools/cluster/kubeadm/images.ts';
 import { ETCD, lacks } from '../support/needs.ts';
 import type { ApiWrites } from './support/api-writes.ts';
-import { KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
+import { eventually, KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { createEtcdCluster, shown } from './support/etcd-cluster.ts';
 import { createNetwork, Machine, removeNetwork } from './support/machines.ts';
 import { step, stepWith } from './support/page.ts';
 
 const MANIFEST = 'cat /etc/kubernetes/manifests/etcd.yaml';
 const CONFIG = "kubectl -n kube-system get configmap kubeadm-config -o jsonpath='{.data.ClusterConfiguration}'";
+/** The API server has a connection for each resource, and each reconnects after its own backoff. */
+const LIST_ALL = 'kubectl get -A "$(kubectl api-resources --verbs=list -o name | paste -sd,)" >/dev/null';
 const withDowntime = (name: string): string => stepWith(name, '--apply', '--apply --allow-downtime');
 
 describe.skipIf(lacks(KIND, ETCD))('adopt and revert on one node', { timeout: STEP_TIMEOUT_MS }, () => {
@@ -49,6 +51,7 @@ describe.skipIf(lacks(KIND, ETCD))('adopt and revert on one node', { timeout: ST
 
   test('kubeadm upgrade keeps quorate and its backup', async () => {
     await shown(cp1, `${step('backup-first').trim()} --allow-downtime`);
+    await eventually(() => cp1.sh(LIST_ALL));
     await cp1.sh(`${step('upgrade-apply').trim()} --patches /etc/kubernetes/quorate/patches`);
     expect(await cp1.runningImage()).toBe(RELEASE_IMAGE);
     const manifest = await cp1.sh(MANIFEST);
