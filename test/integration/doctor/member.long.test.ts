@@ -60,10 +60,16 @@ describe('doctor', { concurrent: true }, () => {
     const disks = new FaultyDisks();
     context.onTestFinished(() => disks.remove());
     const { server, client } = await start(context, 'quorate', { dataDir: disks.dataDir('n1') }, disks.command);
+    // The member restarts after lasting read errors, so doctor's code is loaded before they begin.
+    expect((await examine(server)).repair).toMatch(/^ok/);
     const endFailures = disks.failReads('n1', { files: 'wal' });
     server.signal('SIGUSR2');
-    await expectSoon(server, 'repair', /^failure .*cannot read its files/);
-    await expectSoon(server, 'scrub', /^warning .*failed/);
+    await expect
+      .poll(() => examine(server), { interval: 300 })
+      .toMatchObject({
+        repair: expect.stringMatching(/^failure .*cannot read its files/),
+        scrub: expect.stringMatching(/^warning .*failed/),
+      });
     endFailures();
     disks.inject('n1', 'slow');
     for (let i = 0; i < 5; i++) await client.put({ key: 'k', value: '' });
