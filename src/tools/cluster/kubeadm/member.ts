@@ -175,7 +175,8 @@ export class NodeMember {
       const { view } = await this.observe();
       if (view?.hasQuorum !== true) return false;
       const { peerUrls, state } = leaderOf(view);
-      const version = await maintenance.clusterVersion(peerUrls[0] ?? '');
+      const [peerUrl = ''] = peerUrls;
+      const version = await maintenance.clusterVersion(peerUrl);
       if (minorOf(version) <= minorOf(etcdVersion)) {
         const mayRise = view.members.every(runsQuorate) && minorOf(version) < minorOf(ETCD_COMPAT_VERSION);
         if (mayRise && !(await maintenance.isDowngrading(state.url))) throw new Error('the cluster version is rising');
@@ -188,10 +189,23 @@ export class NodeMember {
             `${down.join(', ')} is down: start that member, or give the --image of etcd ${shortVersion(version)}`,
         );
       }
-      // It fails while the previous request is still in progress.
-      await maintenance.enableDowngrade(state.url, minorBelow(version));
+      await requestLowerVersion(maintenance, { url: state.url, peerUrl }, version);
       report.note(`Requested the cluster version ${shortVersion(minorBelow(version))}.`);
       throw new Error(`the cluster version is still ${shortVersion(version)}`);
     });
+  }
+}
+
+/** Asks for the minor version below `version`. Rejects while an earlier request is in progress. */
+export async function requestLowerVersion(
+  maintenance: Pick<Maintenance, 'enableDowngrade' | 'clusterVersion'>,
+  leader: { readonly url: string; readonly peerUrl: string },
+  version: string,
+): Promise<void> {
+  try {
+    await maintenance.enableDowngrade(leader.url, minorBelow(version));
+  } catch (error) {
+    // An earlier request may have taken effect since `version` was read, which makes this target invalid.
+    if ((await maintenance.clusterVersion(leader.peerUrl)) === version) throw error;
   }
 }
