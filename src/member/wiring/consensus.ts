@@ -18,6 +18,7 @@ import type { AppliedState } from '#server/state/applied-state.ts';
 import { LACKING } from '../bootstrap/compared-data.ts';
 import type { MemberDeps } from './member-deps.ts';
 import { logMemoryBytes, memoryOf, type MemberState } from '../bootstrap/member-state.ts';
+import { forcedOut } from '#server/raft/forced-cluster.ts';
 import { Membership } from '#server/raft/membership.ts';
 import { logCompactorOptions, newRaft, requestMs } from './raft-settings.ts';
 import { RejoiningWatch } from './rejoining-watch.ts';
@@ -130,7 +131,7 @@ export function appliedNow({ applyLoop, membership }: Consensus): AppliedState {
 
 function makeMembership(
   { config, clock, logger, onRemoved }: MemberDeps,
-  { memberId, cluster, applied, contacts }: MemberState,
+  { memberId, cluster, applied, contacts, entries }: MemberState,
   transport: PeerTransport,
   node: RaftNode,
 ): Membership {
@@ -148,5 +149,6 @@ function makeMembership(
     onRemoved: onRemoved ?? (() => {}),
     initial: applied.confState,
     contacts,
+    forcedOut: forcedOut(entries),
   });
 }

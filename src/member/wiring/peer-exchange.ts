@@ -118,6 +118,7 @@ export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberSta
     streams,
     historyGuard: makeHistoryGuard(made, status),
     voteFloorCheck: consensus.voteFloorCheck,
+    isRemoved: (id) => consensus.membership.isRemoved(id),
     onNote: (note) => integrity.receive(note, (to) => snapshotDispatch.supply(to)),
     conditions: () => integrity.peerConditions,
     wantedIndexMin: () => integrity.wantedIndexMin,

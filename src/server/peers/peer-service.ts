@@ -62,6 +62,7 @@ export interface PeerServiceDeps {
   readonly streams: StreamQueries;
   readonly historyGuard: Pick<HistoryGuard, 'admits' | 'dialedBy'>;
   readonly voteFloorCheck: Pick<VoteFloorCheck, 'dialedBy'>;
+  readonly isRemoved: (id: bigint) => boolean;
   readonly onNote: (note: ReceivedNote) => void;
   /** The lowest index at which this member accepts a requested state; undefined if it needs none. */
   readonly wantedIndexMin: () => number | undefined;
@@ -102,7 +103,7 @@ export class PeerService implements PeerHandler {
   }
 
   isRemoved(id: bigint): boolean {
-    return this.#deps.server.cluster.isRemoved(id);
+    return this.#deps.isRemoved(id);
   }
 
   reportUnreachable(id: bigint): void {

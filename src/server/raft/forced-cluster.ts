@@ -5,6 +5,7 @@ import {
   decodeConfChange,
   encodeConfChange,
   EntryType,
+  type ConfChange,
   type ConfState,
   type Entry,
   type HardState,
@@ -58,6 +59,19 @@ export function forceNewCluster({ self, peerURLs, ...input }: ForcedClusterInput
     changes,
     hardState: { ...hardState, commit: lastIndex + changes.length },
   };
+}
+
+/** No request has proposed a forced removal, so it has no ID. etcd writes it in the same way. */
+export function isForcedRemoval({ type, id }: ConfChange): boolean {
+  return type === ConfChangeType.ConfChangeRemoveNode && id === 0n;
+}
+
+/** The members that `entries` remove by force. Such entries are committed when they are written. */
+export function forcedOut(entries: readonly Pick<Entry, 'type' | 'data'>[]): Set<bigint> {
+  const changes = entries
+    .filter(({ type }) => type === EntryType.EntryConfChange)
+    .map(({ data }) => decodeConfChange(data));
+  return new Set(changes.filter(isForcedRemoval).map(({ nodeId }) => nodeId));
 }
 
 /** The voters and learners after the configuration changes in `entries`. */

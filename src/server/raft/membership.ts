@@ -6,6 +6,7 @@ import { decodeMember, type Member } from '#core/membership/member.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
+import { isForcedRemoval } from './forced-cluster.ts';
 
 export interface MembershipDeps {
   readonly memberId: bigint;
@@ -23,6 +24,11 @@ export interface MembershipDeps {
   readonly initial: ConfState;
   /** Members that the database may know nothing of yet. */
   readonly contacts: readonly Member[];
+  /**
+   * Members that the log removes by force. They may continue as a cluster of their own, whose leader would depose this
+   * member. They are therefore no peers even while the earlier log is replayed.
+   */
+  readonly forcedOut: ReadonlySet<bigint>;
 }
 
 /** How often a removed member checks whether it may exit. The first wait lets responses and the commit index go out. */
@@ -49,6 +55,10 @@ export class Membership {
   /** The configuration at the applied index. */
   get confState(): ConfState {
     return this.#confState;
+  }
+
+  isRemoved(id: bigint): boolean {
+    return this.#deps.forcedOut.has(id) || this.#deps.cluster.isRemoved(id);
   }
 
   /** Adds peers from a leader's snapshot. Until the snapshot is installed, the database may not list the leader. */
@@ -79,6 +89,7 @@ export class Membership {
     }
     this.#confState = applyToRaft(conf);
     this.#applyChange(change);
+    if (isForcedRemoval(conf)) this.#deps.transport.removePeer(conf.nodeId);
     return undefined;
   }
 
@@ -145,8 +156,8 @@ export class Membership {
   }
 
   #addPeer({ id, peerURLs }: Member): void {
-    const { transport, memberId } = this.#deps;
-    if (id !== memberId) transport.addPeer(id, peerURLs);
+    const { transport, memberId, forcedOut } = this.#deps;
+    if (id !== memberId && !forcedOut.has(id)) transport.addPeer(id, peerURLs);
   }
 }
 

@@ -212,6 +212,8 @@ test('a copy of one member that is started elsewhere with --force-new-cluster an
   const copy = cluster.members[0] as ClusterMember;
   await copy.client.unary('etcdserverpb.Cluster', 'MemberUpdate', { ID: copy.id, peerURLs: [copy.peerUrl] });
   await Promise.all(production.members.map(({ server }) => server.restart()));
+  // The copy has dialed none of the original members, whose leader would depose it.
+  expect(copy.server.logTail(Infinity)).not.toContain('"peer-id"');
   // The new member replays the log, and dials the members that it finds there.
   await put(await cluster.join('quorate', await add(copy)), 'drill');
   await put(first, 'production');

@@ -32,7 +32,8 @@ function setUp() {
     },
   };
   const parts = {
-    server: { node, memberId: 1n, logger: silentLogger, cluster: { isRemoved: (id: bigint) => id === 9n } },
+    server: { node, memberId: 1n, logger: silentLogger },
+    isRemoved: (id: bigint) => id === 9n,
     storeSnapshot: async (metadata: SnapshotMetadata, database: AsyncIterable<Uint8Array>) => {
       for await (const chunk of database) state.drained += chunk.length;
       await state.storing;

@@ -36,7 +36,7 @@ function promotion(id: bigint): ConfChange {
 }
 
 /** Member 1 of a cluster of these ids, which its database knows already. */
-function setUp(ids: bigint[], contacts: Member[] = []) {
+function setUp(ids: bigint[], contacts: Member[] = [], forcedOut: bigint[] = []) {
   const clock = new ManualClock();
   const cluster = new Cluster(emptyTables());
   for (const id of ids) cluster.add(memberOf(id));
@@ -81,6 +81,7 @@ function setUp(ids: bigint[], contacts: Member[] = []) {
     onRemoved: () => void state.left++,
     initial: confStateOf(configuration),
     contacts,
+    forcedOut: new Set(forcedOut),
   });
   return { clock, cluster, state, membership };
 }
@@ -94,6 +95,12 @@ describe('at startup', () => {
     const { state, membership } = setUp([1n, 2n], [memberOf(1n), memberOf(9n)]);
     expect(new Set(state.peers.keys())).toEqual(new Set([2n, 9n]));
     expect(membership.confState.voters).toEqual([1n, 2n]);
+  });
+
+  test('a member that the log removes by force is no peer while the earlier log is replayed', () => {
+    const { state, membership } = setUp([1n, 2n], [memberOf(2n)], [2n, 3n]);
+    membership.apply(addition(memberOf(3n)));
+    expect([state.peers.size, membership.isRemoved(3n)]).toEqual([0, true]);
   });
 
   test('peer URLs in the database take precedence over those learned when joining', () => {
@@ -133,6 +140,12 @@ describe('a membership change', () => {
     expect(state.peers).toEqual(new Map([[2n, ['http://new:1', 'http://new:2']]]));
     expect(cluster.member(1n)).toMatchObject({ name: 'm1', peerURLs: ['http://self:1'] });
     expect(membership.confState.voters).toEqual([1n, 2n]);
+  });
+
+  test('that was forced removes the transport peer at once', () => {
+    const { state, membership } = setUp([1n, 2n, 3n]);
+    membership.apply({ ...removal(3n), id: 0n });
+    expect([...state.peers.keys()]).toEqual([2n]);
   });
 
   test('removes a member, but keeps its transport peer for one more second', () => {
