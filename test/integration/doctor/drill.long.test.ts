@@ -140,6 +140,8 @@ test('a restore drill passes under writes, warns of a lagging backup, and report
   expect(await drill(compacted, '--wait=1ms')).toMatch(/^3 unknown: .*has compacted/);
   const endpoint = `127.0.0.1:${await freePort()}`;
   expect(await drill({ endpoint }, '--dial-timeout=2s')).toMatch(/^3 unknown: the backup restores.*refused/);
+  // Once writes continue, the cluster has no hash for the compacted revision itself.
+  await put();
   const writer = new Writer('load/', () => [client]).start();
   expect(await drill().finally(() => void writer.stop())).toMatch(/^0 ok/);
 });
