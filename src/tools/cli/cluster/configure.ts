@@ -1,11 +1,12 @@
 /** Runs `configure`, and words its result. */
 import { requireInstalled } from '../../cluster/config-file.ts';
 import { configure, type Configured } from '../../cluster/configure.ts';
+import { whyApiNotReady } from '../../cluster/kubeadm/control-plane.ts';
 import { isKubeadm } from '../../cluster/kubeadm/host.ts';
 import type { Context } from '../../cluster/steps.ts';
 import { text, type Args } from '../data/command-parts.ts';
 import { givenSettings, locked, readInvitation, type Outcome } from './context.ts';
-import { clusterToJoin, recordSettings, requireAdopted } from './kubeadm.ts';
+import { clusterToJoin, recordSettings, requireAdopted, withApi } from './kubeadm.ts';
 
 const NEXT = 'Next: `quorate configure` on each remaining machine, one at a time. Then store a new invitation.';
 
@@ -30,12 +31,13 @@ export async function runConfigure(context: Context, args: Args): Promise<Outcom
     allowsDowntime: args['allow-downtime'] === true,
     isDryRun: args['dry-run'] === true,
   };
+  const hadApi = isKubeadm(host) && (await whyApiNotReady(host.node)) === undefined;
   const result = await locked(context, () => configure(context, request));
   const isChanged = result.state !== 'unchanged' && result.state !== 'planned';
   const rest = isKubeadm(host)
     ? await recordSettings({ ...context, host }, Object.keys(options), result, request.cluster)
     : { lines: isChanged ? [NEXT] : [], json: {} };
-  return {
+  const outcome = {
     ...rest,
     lines: [
       `${name} ${RESULTS[result.state]}.`,
@@ -44,4 +46,5 @@ export async function runConfigure(context: Context, args: Args): Promise<Outcom
     ],
     json: { name, ...result, ...rest.json },
   };
+  return hadApi && result.state === 'serving' ? withApi(context, outcome) : outcome;
 }

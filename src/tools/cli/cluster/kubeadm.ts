@@ -9,7 +9,7 @@ import { locateCluster, type ClusterAddress } from '../../cluster/identity.ts';
 import { adopt, revert, type Switched, type SwitchRequest } from '../../cluster/kubeadm/adopt.ts';
 import { isAdopted } from '../../cluster/kubeadm/adoption.ts';
 import { runsQuorate } from '../../cluster/kubeadm/checks.ts';
-import { awaitControlPlane } from '../../cluster/kubeadm/control-plane.ts';
+import { awaitApi, awaitControlPlane } from '../../cluster/kubeadm/control-plane.ts';
 import { findCluster } from '../../cluster/kubeadm/find-cluster.ts';
 import { isKubeadm, type KubeadmHost } from '../../cluster/kubeadm/host.ts';
 import type { ImageChoice } from '../../cluster/kubeadm/image-step.ts';
@@ -20,7 +20,7 @@ import { preparationSteps } from '../../cluster/kubeadm/prepare.ts';
 import { findMember } from '../../cluster/leave.ts';
 import { peerUrlOf } from '../../cluster/machine.ts';
 import { realPathOf } from '../../cluster/program.ts';
-import { briefly, observeQuorum, retry, runSteps, type Context, type Reporter } from '../../cluster/steps.ts';
+import { briefly, observeQuorum, Refusal, retry, runSteps, type Context, type Reporter } from '../../cluster/steps.ts';
 import { labelOf } from '../../cluster/view.ts';
 import { isWalOutside, walDirOf } from '../../cluster/wal-directory.ts';
 import { BadArguments, type Args } from '../data/command-parts.ts';
@@ -145,8 +145,17 @@ export function checkNodeSetup(host: KubeadmHost, args: Args, report: Reporter):
 export async function withControlPlane(context: Context, outcome: Outcome): Promise<Outcome> {
   if (!isKubeadm(context.host)) return outcome;
   context.report.say("Waiting for the node's API server and controllers to restart.");
+  return warnUnless(awaitControlPlane(context, context.host.node), context, outcome);
+}
+
+/** After `configure`. The operator's next command restarts another member, and this API server must serve by then. */
+export async function withApi(context: Context, outcome: Outcome): Promise<Outcome> {
+  return isKubeadm(context.host) ? warnUnless(awaitApi(context, context.host.node), context, outcome) : outcome;
+}
+
+async function warnUnless(ready: Promise<void>, context: Context, outcome: Outcome): Promise<Outcome> {
   try {
-    await awaitControlPlane(context, context.host.node);
+    await ready;
     return outcome;
   } catch (error) {
     context.report.warn(`the member serves, but the control plane needs attention: ${messageOf(error)}`);
@@ -160,7 +169,13 @@ export async function clusterToJoin(
 ): Promise<ClusterAddress | undefined> {
   const { node, layout } = context.host;
   if (!node.isStopped) return undefined;
-  return findCluster({ ...context, timeoutMs: 0 }, requireInstalled(layout), []).catch(() => undefined);
+  return findCluster({ ...context, timeoutMs: 0 }, requireInstalled(layout), []).catch((error: unknown) => {
+    if (error instanceof Refusal)
+      context.report.warn(
+        "several clusters serve: stop the obsolete one. The settings are compared with the cluster of this node's data",
+      );
+    return undefined;
+  });
 }
 
 /** After `configure`. Once no member differs, it copies the flags in `names` and the backup to kubeadm-config. */

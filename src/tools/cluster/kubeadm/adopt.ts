@@ -231,7 +231,7 @@ async function execute(member: NodeMember, plan: Plan, { isApplied }: SwitchRequ
   const { context, name } = member;
   const { image, changes, switcher } = plan;
   let recorded: Pick<Switched, 'remaining' | 'kubeadmConfig'> = {};
-  const record = async (): Promise<void> => void (recorded = await updateKubeadmConfig(member, plan.command));
+  const record = async (): Promise<void> => void (recorded = await updateKubeadmConfig(member, plan));
   const steps = [...plan.steps, { name: 'Update kubeadm-config, if this is the last node', run: record }];
   const result = { name, image, changes, steps: steps.map((step) => step.name) };
   if (!isApplied) return { ...result, state: 'planned' };
@@ -241,11 +241,12 @@ async function execute(member: NodeMember, plan: Plan, { isApplied }: SwitchRequ
 
 async function updateKubeadmConfig(
   member: NodeMember,
-  command: Switch['command'],
+  { command, switcher }: Plan,
 ): Promise<Pick<Switched, 'remaining' | 'kubeadmConfig'>> {
   const { context } = member;
   try {
-    return await retry(briefly(context), async () => {
+    // An API server is ready before all its connections to the member are back.
+    return await retry(switcher?.hadApi === true ? context : briefly(context), async () => {
       const { view, self } = await member.observe();
       if (view === undefined || self?.state === undefined) throw new Error('the member does not respond');
       const isDone = (release: string): boolean =>

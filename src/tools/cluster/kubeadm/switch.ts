@@ -43,6 +43,11 @@ export class Switcher {
     return this.#switch.saved;
   }
 
+  /** Whether the node's API server was ready before the switch. */
+  get hadApi(): boolean {
+    return this.#switch.hadApi;
+  }
+
   get state(): 'switched' | 'waiting' {
     return this.#isWaiting ? 'waiting' : 'switched';
   }
