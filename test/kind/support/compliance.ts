@@ -1,10 +1,10 @@
 /** `npm run compliance` on the cluster that kubectl addresses. */
 import { readFile } from 'node:fs/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { CHECKS } from '../../k8s/compliance/all-checks.ts';
 import type { CheckResult } from '../../k8s/compliance/run-checks.ts';
-import { docker, eventually, run } from './commands.ts';
+import { run } from './commands.ts';
+import { killInTurn } from './kills.ts';
 
 /** With these, the API server compacts and expires events soon enough for every check to run. */
 export const SHORT_INTERVALS = { 'etcd-compaction-interval': '20s', 'event-ttl': '15s' };
@@ -17,22 +17,10 @@ export async function expectComplianceUnderKills(members: readonly string[]): Pr
   const waits = ['--compaction-wait', '300', '--event-ttl', '15', '--patience', '300', '--retry-for', '60'];
   const done = new AbortController();
   const list = run('npm', ['run', '-s', 'compliance', '--', ...waits, '--json', RESULTS]).finally(() => done.abort());
-  const [kills] = await Promise.all([killInTurn(members, done.signal), list]);
+  const [kills] = await Promise.all([killInTurn(members, KILL_INTERVAL_MS, done.signal), list]);
   const { cluster: results } = JSON.parse(await readFile(RESULTS, 'utf8')) as { cluster: CheckResult[] };
   expect(results.filter(({ outcome }) => outcome !== 'passed')).toEqual([]);
   expect(results).toHaveLength(CHECKS.length);
   expect(kills).toBeGreaterThan(0);
   console.log(`${results.length} checks passed on ${members.length} member(s), with ${kills} kills`);
-}
-
-/** Resolves to the number of kills. */
-async function killInTurn(members: readonly string[], signal: AbortSignal): Promise<number> {
-  for (let kills = 0; ; kills++) {
-    await sleep(KILL_INTERVAL_MS, undefined, { signal }).catch(() => {});
-    if (signal.aborted) return kills;
-    const member = members[kills % members.length]!;
-    await docker('kill', member);
-    await docker('start', member);
-    await eventually(() => docker('exec', member, 'quorate', 'health', '--of-process', '1'));
-  }
 }
