@@ -22,6 +22,7 @@ import { LocalMember } from '#member/wiring/local-member.ts';
 import type { DataSources, Platform, RepairOptions } from '#member/bootstrap/member-state.ts';
 import { collectMemoryMetrics, logMemoryPlan } from '#member/wiring/metrics/memory-metrics.ts';
 import { collectServerMetrics } from '#member/wiring/metrics/metrics.ts';
+import { collectWaitMetrics } from '#member/wiring/metrics/wait-metrics.ts';
 import { Monitoring } from '#member/frontend/monitoring.ts';
 import { FailureReports } from '#member/wiring/failure-reports.ts';
 import { httpPeerNetwork, type PeerNetworkDeps } from '#member/wiring/peer-network.ts';
@@ -45,6 +46,7 @@ import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { volumeSpace } from '#adapters/platform/volume.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import type { DirectoryAccess } from '#core/ports/directory-access.ts';
+import { TimeBudget } from '#core/ports/time-budget.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { warmIndex } from '#adapters/storage/database/warm-index.ts';
 import { takeOuterLock } from '#member/bootstrap/directory/outer-lock.ts';
@@ -172,6 +174,7 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   scope.defer(() => frontEnd.stop(0));
   collectMemberMetrics(config, registry, metrics, member);
   collectMemoryMetrics(registry, memory, member, held);
+  periodic.defer(collectWaitMetrics(registry, { member, held, calls: frontEnd.calls, loop: performance.nodeTiming }));
   monitoring.onSelfCheckRequest = startSelfChecks({
     scope: periodic,
     config,
@@ -341,11 +344,12 @@ async function callTracer({ tracing }: ServerConfig, logger: RootLogger): Promis
 
 /** The platform of a real server: Node's file system, LMDB and worker threads. */
 function nodePlatform(memory: MemoryPlan): Platform {
+  const time = new TimeBudget();
   return {
     files: new NodeFileSystem(),
     flockHolder,
     takeOuterLock,
-    openBackend: (path, noSync) => openDatabase({ path, noSync, availableMemoryBytes }),
+    openBackend: (path, noSync) => openDatabase({ path, noSync, availableMemoryBytes, time }),
     warmIndex: (path, signal) => warmIndex(path, availableMemoryBytes(), signal),
     openReaders: openReaderThreads,
     openStorageWorker: openStorageThread,
@@ -353,6 +357,7 @@ function nodePlatform(memory: MemoryPlan): Platform {
     importDatabase: importInThread,
     volume: volumeSpace,
     memory,
+    time,
     nonce: () => randomBytes(8).readBigUInt64BE(),
   };
 }

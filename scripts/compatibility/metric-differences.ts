@@ -57,6 +57,11 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'Only in quorate, which divides its memory among its consumers.',
   },
   {
+    names: ['quorate_request_wait_seconds_total', 'quorate_request_recent_wait_seconds'],
+    kind: 'additional',
+    reason: 'Only in quorate, which reports what requests wait for.',
+  },
+  {
     names: ['quorate_disk_stalled', 'quorate_disk_stalls_total', 'quorate_disk_slower_than_peers'],
     kind: 'additional',
     reason:

@@ -6,15 +6,10 @@ import { asError } from '#core/base/thrown.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Job } from '#core/ports/job.ts';
-import { SLICE_GROWTH, grownSlice } from '#core/ports/slice-growth.ts';
+import { shortestSliceMs, TimeBudget } from '#core/ports/time-budget.ts';
 import { sleep } from './sleep.ts';
 
-/** How long one slice may block the event loop while no requests are pending. */
-const SLICE_MS = 1;
-/** The slice while requests are pending, unless overload makes it grow. */
-const SHARED_SLICE_MS = SLICE_GROWTH.job.min;
-/** A step is as long as the shortest slice. */
-const STEP_MS = SHARED_SLICE_MS;
+const STEP_MS = shortestSliceMs('jobs');
 /** New jobs run their first slice synchronously until this long after the first one in the event-loop iteration. */
 const BEGIN_MS = 4;
 const UNITS_FIRST = 64;
@@ -36,7 +31,7 @@ interface Running {
 
 export class JobRunner {
   readonly #clock: Clock;
-  readonly #areOthersWaiting: () => boolean;
+  readonly #time: TimeBudget;
   readonly #queue: Running[] = [];
   #isSliceScheduled = false;
   /** Cancels the next poll of blocked jobs, which a runnable job does not wait for. */
@@ -44,13 +39,10 @@ export class JobRunner {
   #isStopped = false;
   /** When the first job of this event-loop iteration began. */
   #begunMs: number | undefined;
-  /** When a job last ran. */
-  #steppedMs = 0;
 
-  /** `areOthersWaiting`: whether short requests are pending that need the event loop. */
-  constructor(clock: Clock, areOthersWaiting: () => boolean) {
+  constructor(clock: Clock, time = new TimeBudget()) {
     this.#clock = clock;
-    this.#areOthersWaiting = areOthersWaiting;
+    this.#time = time;
   }
 
   get running(): number {
@@ -140,20 +132,17 @@ export class JobRunner {
   /** Steps for one slice; true when the job is over. `hasWaited`: a job has been runnable since the last slice. */
   #slice(running: Running, hasWaited = false): boolean {
     const startMs = this.#clock.monotonicMs();
-    const sliceMsMin = hasWaited ? grownSlice(SLICE_GROWTH.job, startMs - this.#steppedMs) : 0;
-    this.#steppedMs = startMs;
-    let stepStartMs = startMs;
-    for (;;) {
+    const endMs = startMs + this.#time.sliceMs('jobs', startMs, hasWaited);
+    for (let stepStartMs = startMs; stepStartMs < endMs;) {
       if (running.step(running.units)) return true;
-      if (running.isBlocked()) return false;
+      if (running.isBlocked()) break;
       const nowMs = this.#clock.monotonicMs();
-      this.#steppedMs = nowMs;
+      this.#time.spent(stepStartMs, nowMs);
       const tookMs = nowMs - stepStartMs;
       if (tookMs > STEP_MS) running.units = Math.max(1, Math.floor(running.units / 2));
       else if (tookMs < STEP_MS / 4) running.units = Math.min(UNITS_MAX, running.units * 2);
-      const sliceMs = Math.max(this.#areOthersWaiting() ? SHARED_SLICE_MS : SLICE_MS, sliceMsMin);
-      if (nowMs - startMs >= sliceMs) return false;
       stepStartMs = nowMs;
     }
+    return false;
   }
 }

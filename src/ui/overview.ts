@@ -7,8 +7,9 @@ import { bytes, count, duration, NONE, percent, seconds, short } from './format.
 import { History } from './history.ts';
 import { integrityTile } from './integrity.ts';
 import { freeSpace, MembersTable, nameOf } from './members-table.ts';
-import { figures, lagOf, REQUEST_KINDS, roundTripOf, sizeOf, type Reading } from './readings.ts';
+import { figures, lagOf, REQUEST_KINDS, roundTripOf, sizeOf, waitOf, type Reading } from './readings.ts';
 import { total } from '#core/base/metrics-text.ts';
+import { ALL_WAIT_REASONS, WAIT_REASONS, whySlow } from '#core/base/request-waits.ts';
 
 export const POLL_SECONDS = 2;
 const COLOURS = 6;
@@ -84,7 +85,8 @@ export class Overview {
       this.#tile('Revision', count(cluster.revision), `cluster ${cluster.clusterVersion ?? 'version not decided'}`);
     }
     this.#tile('Requests', `${short(requests)}/s`, `${short(failed ?? 0)}/s failed`);
-    this.#tile('Latency p99', seconds(p99), 'server side');
+    const slow = metrics && whySlow(metrics);
+    this.#tile('Latency p99', seconds(p99), slow ? `waits for ${WAIT_REASONS[slow.reason]}` : 'server side');
     this.#tile('Watchers', count(watchers), `${short(events)} events/s`);
     if (self?.status !== undefined) this.#tile('Space', bytes(self.status.quotaUsedBytes), freeSpace(self.status));
     const { value, note } = integrityTile(metrics, now);
@@ -125,6 +127,13 @@ function chartsOf(cluster: ClusterView | undefined): ChartOptions[] {
       lines: [line('p50', 'p50', 1), line('p99', 'p99', 2)],
       format: seconds,
       topMin: 0.001,
+    },
+    {
+      title: 'Waiting requests',
+      subtitle: `${here}, by reason`,
+      lines: ALL_WAIT_REASONS.map((reason, i) => line(waitOf(reason), reason, i + 1)),
+      format: short,
+      topMin: 1,
     },
     {
       title: 'Disk latency',

@@ -2,6 +2,7 @@
 import type { ClusterView, MemberView } from './cluster-view.ts';
 import type { Row } from './history.ts';
 import { buckets, total, type Metrics, type Buckets } from '#core/base/metrics-text.ts';
+import { ALL_WAIT_REASONS, WAIT_METRIC } from '#core/base/request-waits.ts';
 
 export interface Reading {
   /** Unix time. */
@@ -35,10 +36,11 @@ export interface Figures {
   readonly latencyOf: string | undefined;
 }
 
-/** Names of the per-member figures. */
+/** Names of the figures per member and per reason. */
 export const lagOf = (id: string): string => `lag.${id}`;
 export const sizeOf = (id: string): string => `size.${id}`;
 export const roundTripOf = (id: string): string => `rtt.${id}`;
+export const waitOf = (reason: string): string => `wait.${reason}`;
 
 export function figures(before: Reading | undefined, now: Reading): Figures {
   const seconds = before === undefined ? 0 : now.seconds - before.seconds;
@@ -59,6 +61,9 @@ export function figures(before: Reading | undefined, now: Reading): Figures {
       watchers: read(now, 'etcd_debugging_mvcc_watcher_total'),
       fsync: quantileOf(0.99, 'etcd_disk_wal_fsync_duration_seconds', before, now),
       commit: quantileOf(0.99, 'etcd_disk_backend_commit_duration_seconds', before, now),
+      ...Object.fromEntries(
+        ALL_WAIT_REASONS.map((each) => [waitOf(each), perSecond(WAIT_METRIC, ({ reason }) => reason === each)]),
+      ),
       ...memberFigures(now.cluster),
     },
     latencyOf: latency.of,

@@ -54,6 +54,7 @@ const EXCHANGED = 'ui/cluster-view.ts';
 const SHARED_WITH_BROWSER: ReadonlySet<string> = new Set([
   'core/ports/usage-report.ts',
   'core/base/metrics-text.ts',
+  'core/base/request-waits.ts',
   'core/base/self-check.ts',
 ]);
 /** The files that call LMDB directly. */

@@ -14,6 +14,7 @@ const CODE_NAMES = Object.entries(Code)
 const CLIENT_VERSIONS_MAX = 64;
 
 export class GrpcMetrics {
+  unaryCalls = 0;
   readonly #started: Family<CounterCell>;
   readonly #received: Family<CounterCell>;
   readonly #sent: Family<CounterCell>;
@@ -71,6 +72,7 @@ export class GrpcMetrics {
   }
 
   clientRequest(type: 'unary' | 'stream', clientApiVersion: string): void {
+    if (type === 'unary') this.unaryCalls++;
     const byVersion = type === 'unary' ? this.#unaryByVersion : this.#streamByVersion;
     let cell = byVersion.get(clientApiVersion);
     if (cell === undefined) {

@@ -2,6 +2,7 @@
 
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import { TimeBudget } from '#core/ports/time-budget.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
 import type { HttpExchangeHandler } from '#server/callers/http-exchange.ts';
 import { Refusals } from '#server/callers/refusals.ts';
@@ -16,6 +17,8 @@ export interface TransportOptions {
   readonly logger: Logger;
   /** The budget for memory held on behalf of clients, shared with other components. Default: a private budget. */
   readonly held?: MemoryBudget;
+  /** Likewise for the main thread's time. */
+  readonly time?: TimeBudget;
   /** Default: refusals are only logged. */
   readonly refusals?: Refusals;
   /** --max-concurrent-streams; default: no limit but the protocol's. */
@@ -40,6 +43,7 @@ export function resolveTransportOptions(options: TransportOptions): ResolvedTran
     clock: options.clock,
     logger: options.logger,
     held: options.held ?? new MemoryBudget(options.clock, undefined, refusals),
+    time: options.time ?? new TimeBudget(),
     refusals,
     maxConcurrentStreams: Math.min(options.maxConcurrentStreams ?? 0xffff_ffff, 0xffff_ffff),
     keepaliveMinTimeMs: options.keepaliveMinTimeMs ?? 5000,

@@ -23,14 +23,13 @@
  *
  * Behaviour: etcd, section Watch.
  */
-import { BackloggedStreams } from './backlogged-streams.ts';
 import { assert } from '../base/assert.ts';
 import type { MvccEvent } from '../mvcc/event.ts';
 import { CatchUp } from './catch-up.ts';
 import { FanOut } from './fan-out.ts';
 import { Matched } from './matched.ts';
 import { MissedHistory } from './missed-history.ts';
-import { type HeaderSource, UNIT_BYTES, type WatchAuthorizer, type WatchHistory, type WatchSink } from './ports.ts';
+import { type HeaderSource, type WatchAuthorizer, type WatchHistory, type WatchSink } from './ports.ts';
 import { WatchResponseEncoder } from './watch-response-encoder.ts';
 import { SharedEvent } from './shared-event.ts';
 import { WatcherRegistry } from './watcher-registry.ts';
@@ -101,7 +100,6 @@ export class WatchHub {
   memory: WatchMemory | undefined;
   /** Called when owesHistory has become false. Must not call back into the hub synchronously. */
   onDelivered: (() => void) | undefined;
-  readonly backlogged = new BackloggedStreams();
   readonly #history: WatchHistory;
   readonly #options: WatchHubOptions;
   readonly #wake: () => void;
@@ -118,7 +116,6 @@ export class WatchHub {
   #pendingEvents = 0;
   /** A stream has become full for lack of memory. Its backlog may be too small for a drain notification. */
   #hasSqueezed = false;
-  #missedValueBytes = 0;
   /** True during a delivery, when the sets that it iterates over must not change. */
   #busy = false;
   /**
@@ -142,11 +139,6 @@ export class WatchHub {
     this.#catchUp = new CatchUp(history, this.#missed, this.#encoder, this.#registry, this.#fanOut, options);
     this.#currentRev = history.currentRev;
     this.#host = this.#makeHost();
-  }
-
-  /** Grows with the writes, by the work units that a watcher which is behind will need for each. */
-  get writtenUnits(): number {
-    return this.#currentRev + Math.floor(this.#missedValueBytes / UNIT_BYTES);
   }
 
   get stats(): WatchHubStats {
@@ -281,7 +273,6 @@ export class WatchHub {
   }
 
   #noteMissed(revision: number, events: readonly MvccEvent[]): void {
-    for (const { kv } of events) this.#missedValueBytes += kv.length;
     if (events.length <= this.#options.revisionEventsMax) this.#missed.add(revision, events);
   }
 
@@ -330,7 +321,6 @@ export class WatchHub {
       history: this.#history,
       encoder: this.#encoder,
       registry: this.#registry,
-      backlogged: this.backlogged,
       watchersMax: this.#options.watchersMax,
       keyBytesMax: this.#options.keyBytesMax,
       mustSqueeze: () => {

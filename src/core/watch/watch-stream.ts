@@ -1,4 +1,3 @@
-import { BACKLOG_BYTES_MIN, type BackloggedStreams, type SendingStream } from './backlogged-streams.ts';
 import { compareBytes, copyBytes, EMPTY } from '../base/bytes.ts';
 import type { WatchCreateRequest, WatchRequest } from '../gen/rpc.ts';
 import type { WatchAuthorizer, WatchHistory, WatchSink } from './ports.ts';
@@ -14,7 +13,6 @@ export interface StreamHost {
   readonly history: WatchHistory;
   readonly encoder: WatchResponseEncoder;
   readonly registry: WatcherRegistry;
-  readonly backlogged: BackloggedStreams;
   readonly watchersMax: number;
   readonly keyBytesMax: number;
   /** Whether a stream above SQUEEZED_BYTES_MAX is full. If so, the hub calls drained() until memory is available. */
@@ -43,7 +41,7 @@ const ZERO_KEY = new Uint8Array(1);
  * One Watch RPC and its watchers. A response is put into the sink immediately or not at all, so responses leave in the
  * order of their creation. Events for a full sink are not queued; they are read from history later.
  */
-export class WatchStream implements WatcherStream, SendingStream {
+export class WatchStream implements WatcherStream {
   /** Watchers in state `stalled`. Changed by WatcherRegistry only. */
   readonly stalled = new Set<Watcher>();
 
@@ -59,8 +57,6 @@ export class WatchStream implements WatcherStream, SendingStream {
   #backlogBytes = 0;
   /** Events sent since the backlog was last seen empty. */
   #pendingEvents = 0;
-  /** All bytes given to the sink. */
-  #sentBytes = 0;
 
   constructor(host: StreamHost, sink: WatchSink, authorize: WatchAuthorizer | undefined) {
     this.#host = host;
@@ -83,10 +79,6 @@ export class WatchStream implements WatcherStream, SendingStream {
 
   get backlogBytes(): number {
     return this.#sink.backlogBytes;
-  }
-
-  get deliveredBytes(): number {
-    return this.#sentBytes - this.#sink.backlogBytes;
   }
 
   /** Handles one message of the client. One without any known request in it is ignored. */
@@ -113,7 +105,6 @@ export class WatchStream implements WatcherStream, SendingStream {
       this.#watchers.clear();
       this.#host.watchersChanged();
       this.#host.backlogChanged(-this.#backlogBytes, -this.#pendingEvents);
-      this.#host.backlogged.delete(this);
       this.#host.forget(this);
     });
   }
@@ -214,11 +205,9 @@ export class WatchStream implements WatcherStream, SendingStream {
 
   #send(response: Encoded): void {
     if (this.#closed) return;
-    this.#sentBytes += response.length;
     if (response instanceof Uint8Array) this.#sink.send(response);
     else this.#sink.sendSegments(response.segments);
     this.#account();
-    if (this.#backlogBytes > BACKLOG_BYTES_MIN) this.#host.backlogged.add(this);
     if (this.#backlogBytes > this.#host.streamBacklogBytesMax() || this.#isSqueezed()) this.#full = true;
   }
 

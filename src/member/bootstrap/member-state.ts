@@ -9,6 +9,7 @@ import type { StatVolume } from '#core/ports/volume.ts';
 import type { RejoiningOptions } from '#core/raft/types.ts';
 import type { WriteProgress } from '#server/disk/write-progress.ts';
 import type { Verifier } from '#server/integrity/verifier.ts';
+import type { TimeBudget } from '#core/ports/time-budget.ts';
 import { AMPLE_MEMORY, type MemoryPlan } from '#server/memory-plan.ts';
 import type { PeerNetwork } from '#server/peers/peer-transport.ts';
 import type { Scope } from '#server/scope.ts';
@@ -79,6 +80,8 @@ export interface Platform extends LockPlatform {
   readonly openStorageWorker?: ((backend: StoredBackend, logger: Logger) => StorageWorker | undefined) | undefined;
   /** Default: AMPLE_MEMORY. */
   readonly memory?: MemoryPlan | undefined;
+  /** Set if the backend's commits take part in it. Default: the member makes one. */
+  readonly time?: TimeBudget | undefined;
   /** Returns 64 random bits. Default, for deterministic tests: only the clock distinguishes the runs of a member. */
   readonly nonce?: (() => bigint) | undefined;
   /** For tests with few clients: see WriteAdmissionDeps. */

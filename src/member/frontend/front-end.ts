@@ -78,6 +78,7 @@ export interface FrontEndDeps {
 export class FrontEnd {
   /** To be started once the member has started. */
   readonly usage: UsageMonitor;
+  readonly calls: GrpcMetrics;
   readonly #health = new HealthStatus();
   readonly #member: LocalMember;
   #isStopping = false;
@@ -112,7 +113,8 @@ export class FrontEnd {
     const services = registerServices(deps, kv, this.#queue, maintenance);
     registerUsage(services, this.usage);
     this.#health.register(services);
-    this.#dispatcher = makeDispatcher(deps, services, source);
+    this.calls = new GrpcMetrics(deps.registry, config.extensiveMetrics);
+    this.#dispatcher = makeDispatcher(deps, services, source, this.calls);
     member.server.disk.onChange(() => this.#onDiskHealthChange());
     const version = {
       serverVersion: ETCD_COMPAT_VERSION,
@@ -223,13 +225,18 @@ function makeQuotas({ config, member, registry }: FrontEndDeps, usage: UsageMoni
   return quotas;
 }
 
-function makeDispatcher(deps: FrontEndDeps, services: ServiceRegistry, source: ServerHealth): Dispatcher {
-  const { config, clock, logger, registry, onFatal } = deps;
+function makeDispatcher(
+  deps: FrontEndDeps,
+  services: ServiceRegistry,
+  source: ServerHealth,
+  metrics: GrpcMetrics,
+): Dispatcher {
+  const { config, clock, logger, onFatal } = deps;
   return new Dispatcher({
     registry: services,
     clock,
     logger: logger.child('grpc'),
-    metrics: new GrpcMetrics(registry, config.extensiveMetrics),
+    metrics,
     tracer: deps.tracer,
     refusals: deps.refusals,
     member: source,
@@ -251,6 +258,7 @@ function makeTransport(deps: FrontEndDeps, opener: Dispatcher, http: HttpHandler
     opener,
     http: http && overHttp2(http, logger.child('http')),
     held,
+    time: deps.member.time,
     refusals: deps.refusals,
     clock,
     logger: logger.child('grpc'),

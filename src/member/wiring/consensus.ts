@@ -18,6 +18,7 @@ import type { AppliedState } from '#server/state/applied-state.ts';
 import { LACKING } from '../bootstrap/compared-data.ts';
 import type { MemberDeps } from './member-deps.ts';
 import { logMemoryBytes, memoryOf, type MemberState } from '../bootstrap/member-state.ts';
+import { TimeBudget } from '#core/ports/time-budget.ts';
 import { forcedOut } from '#server/raft/forced-cluster.ts';
 import { Membership } from '#server/raft/membership.ts';
 import { logCompactorOptions, newRaft, requestMs } from './raft-settings.ts';
@@ -30,6 +31,7 @@ export interface Consensus {
   readonly raft: Raft;
   readonly proposals: Proposals;
   readonly node: RaftNode;
+  readonly time: TimeBudget;
   readonly applyLoop: ApplyLoop;
   readonly membership: Membership;
   readonly logBarrier: LogBarrier;
@@ -96,7 +98,12 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     pendingBytesMax: memory.pendingWritesBytes,
     logBytesMax: memory.consumers['raft-log'],
   });
-  const applyLoop = new ApplyLoop({ clock, proposals, slices: largeWrites, onUncaught }, applied.index, applied.term);
+  const time = platform.time ?? new TimeBudget();
+  const applyLoop = new ApplyLoop(
+    { clock, time, proposals, slices: largeWrites, onUncaught },
+    applied.index,
+    applied.term,
+  );
   const membership = makeMembership(deps, state, transport, node);
   const options = logCompactorOptions(config, logMemoryBytes(platform));
   const logCompactor = new LogCompactor(options, { raft, log, logger, onLogError }, applied.index);
@@ -107,6 +114,7 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     raft,
     proposals,
     node,
+    time,
     applyLoop,
     membership,
     logBarrier,

@@ -38,7 +38,6 @@ export function makeEntryHandler(made: PeerExchangeDeps, stopping: AbortSignal):
     },
     isBlocked: () => flusher.isFull,
     takePauseMs: () => throttle.takePauseMs(),
-    isWatchStarving: (nowMs) => services.hub.backlogged.isStarving(nowMs),
     prefetcher: storage && new Prefetcher(storage, deps.clock, () => consensus.applyLoop.wake()),
     raiseNoSpace: () => core.raiseNoSpace(),
     applySeconds: (command, seconds, success) => observer.applied(command, seconds, success),

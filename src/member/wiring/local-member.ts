@@ -12,6 +12,7 @@ import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
 import { retryReads } from '../bootstrap/repair/read-retry.ts';
 import type { BackupWriter } from '#adapters/backup/writer.ts';
 import type { Entry } from '#core/gen/raftpb.ts';
+import type { TimeBudget } from '#core/ports/time-budget.ts';
 import type { Raft } from '#core/raft/raft.ts';
 import type { AuthApi } from '#server/api/auth-api.ts';
 import type { EntryHandler } from '#server/state/apply-loop.ts';
@@ -120,6 +121,10 @@ export class LocalMember {
 
   get jobs(): JobRunner {
     return this.#services.jobs;
+  }
+
+  get time(): TimeBudget {
+    return this.#consensus.time;
   }
 
   get hub(): WatchHub {

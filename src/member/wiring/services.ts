@@ -53,11 +53,10 @@ export interface Services {
 export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: MemberState, consensus: Consensus): Services {
   const { config, clock, logger, platform } = deps;
   const { buffer } = state;
-  const { proposals } = consensus;
+  const { proposals, time } = consensus;
   const forApplying = authParts(state.auth, config.auth, auth);
   const tokens = auth.jwt ?? simpleTokens(deps, auth, forApplying, consensus);
-  const areOthersWaiting = (): boolean => proposals.size > 0;
-  const jobs = new JobRunner(clock, areOthersWaiting);
+  const jobs = new JobRunner(clock, time);
   const volumeLogger = logger.child('disk');
   const volumes = volumeGuard(platform, state, config.walDir, { clock, logger: volumeLogger });
   const commitProgress = new WriteProgress();
@@ -99,7 +98,7 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
         : undefined,
   };
   const server: Server = { ...coreDeps, core: new ServerCore(coreDeps) };
-  const watchDriver = new WatchDriver(clock, areOthersWaiting, newRandom(deps, state), config.watchProgressNotifyMs);
+  const watchDriver = new WatchDriver(clock, time, newRandom(deps, state), config.watchProgressNotifyMs);
   const { core, authenticator, readers, store } = server;
   const workerHistory =
     readers && new WorkerHistory({ clock, jobs, logger: server.logger, store, readers }, () => watchDriver.wake());

@@ -3,8 +3,8 @@
  * The budget for requests and responses gets what they leave, so a member serves either many clients or large requests.
  */
 
-/** The budget's use may reach this multiple of its limit before requests are refused and connections closed. */
-const BUDGET_OVERSHOOT = 2;
+/** The budget's use may reach this multiple of its limit before stalled connections are closed at once. */
+export const BUDGET_OVERSHOOT = 2;
 /** Connections and watches may shrink the budget to this share of its full size. */
 const BUDGET_SHARE_MIN = 1 / 4;
 /** What a connection's buffers may hold once it writes large chunks: see SocketCapacity. */

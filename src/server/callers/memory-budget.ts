@@ -1,17 +1,17 @@
 /**
  * A shared limit on the memory that requests and responses occupy while their clients are slow to send or read them.
  *
- * Above the limit, large reads and requests wait. A connection that has stalled is closed only for one of two reasons:
- * - Another client has waited WAIT_MS for the memory.
- * - Memory that no waiting can hold back (open streams, partial requests, small responses) has passed a ceiling.
+ * Above the limit, large reads and requests wait. At the ceiling, the calls of busy connections are refused. A connection
+ * that has stalled is closed only for one of two reasons:
+ * - Another client has waited WAIT_MS for the memory, or was refused for that long.
+ * - Memory that neither has held back exceeds BUDGET_OVERSHOOT times the limit.
  *
- * A client that keeps reading is never evicted. Complete requests wait for the server, not for their client, so they
- * have a ceiling of their own.
+ * A client that keeps reading is never evicted.
  */
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import { AMPLE_MEMORY } from '../memory-plan.ts';
-import { ClientPool } from './client-pool.ts';
+import { BUDGET_OVERSHOOT, ClientPool } from './client-pool.ts';
 import { Refusals } from './refusals.ts';
 import { RequestGate } from './request-gate.ts';
 import { SharedBuffers } from './shared-buffers.ts';
@@ -49,10 +49,6 @@ const WAIT_MS = 2000;
 const MOVED_BYTES_MIN = 16 * 1024;
 /** The ceiling, as a multiple of the limit. */
 const CEILING_FACTOR = 1.5;
-/** The same for pending requests. With ample memory, their queues refuse requests before this is reached. */
-const PENDING_CEILING_FACTOR = 3;
-/** The share of the pool's free memory to which that ceiling shrinks. */
-const PENDING_POOL_SHARE = 0.375;
 /** Eviction stops once the holders use at most this share of the limit. */
 const EVICTION_TARGET_SHARE = 0.75;
 /** While stalled holders use at most this share of the limit, clients wait for active readers and not for them. */
@@ -155,6 +151,17 @@ export class MemoryBudget {
     throw new EtcdError(Code.ResourceExhausted, RESPONSE_TOO_LARGE);
   }
 
+  /**
+   * Whether a connection that holds `bytes` for its other calls may begin one more. At the ceiling, that needs less than an
+   * equal share of the memory above it.
+   */
+  admitsCall(connection: unknown, bytes: number): boolean {
+    if (this.#heldBytes - this.shared.excessBytes - this.#admittedBytes <= this.ceilingBytes) return true;
+    if (bytes * this.#holders.size <= this.max * (BUDGET_OVERSHOOT - CEILING_FACTOR)) return true;
+    this.requests.noteRefusal(connection);
+    return false;
+  }
+
   join(holder: Holder): void {
     this.#holders.set(holder, { releasedBytes: undefined, blockingMs: 0 });
   }
@@ -164,9 +171,14 @@ export class MemoryBudget {
     this.#holders.delete(holder);
   }
 
-  /** `waiting` returns the connections that wait for memory. It is called only while the budget is full. */
+  /** `waiting` returns the connections that wait for memory. */
   addWaiters(waiting: () => readonly unknown[]): void {
     this.#waiterSources.push(waiting);
+  }
+
+  /** Those that wait for memory, or for the turn of their large read. */
+  waitingConnections(): Set<unknown> {
+    return new Set(this.#waiterSources.flatMap((source) => source()));
   }
 
   /** Records a change, positive or negative, in a holder's bytes. */
@@ -230,9 +242,10 @@ export class MemoryBudget {
       sum(stalled, clientBytesOf) - this.max * STALLED_SHARE,
     );
     this.#evict(overdue, clientBytesOf, this.clientBytes, excessBytes, 'another client has waited for the memory');
-    this.#enforceCeiling(stalled, unadmittedOf, this.ceilingBytes);
-    const pendingBytesMax = Math.min(this.max * PENDING_CEILING_FACTOR, this.pool.freeBytes * PENDING_POOL_SHARE);
-    this.#enforceCeiling(stalled, pendingOf, Math.max(pendingBytesMax, this.ceilingBytes));
+    const callsOf = (holder: Holder): number => unadmittedOf(holder) + pendingOf(holder);
+    const callBytes = sum(uses.keys(), callsOf);
+    if (callBytes > this.max * BUDGET_OVERSHOOT)
+      this.#evict(stalled, callsOf, callBytes, callBytes - this.max * EVICTION_TARGET_SHARE, 'memory is exhausted');
   }
 
   /** The holders of a shared buffer are each charged a part of it. */
@@ -246,19 +259,13 @@ export class MemoryBudget {
     };
   }
 
-  #enforceCeiling(stalled: readonly Holder[], bytesOf: (holder: Holder) => number, ceilingBytes: number): void {
-    const totalBytes = sum(this.#holders.keys(), bytesOf);
-    if (totalBytes <= ceilingBytes) return;
-    const excessBytes = totalBytes - this.max * EVICTION_TARGET_SHARE;
-    this.#evict(stalled, bytesOf, totalBytes, excessBytes, 'memory has reached the ceiling');
-  }
-
   /**
    * Updates each holder's progress. Returns those that made none since the last check, and those of them that have
    * blocked others for WAIT_MS and still do.
    */
   #findStalled(): { stalled: Holder[]; overdue: Holder[] } {
-    const waiting = new Set(this.#waiterSources.flatMap((source) => source()));
+    // A refused client counts too. Otherwise stalled uploads could keep their reservations for good.
+    const waiting = new Set([...this.waitingConnections(), ...this.requests.refusedConnections()]);
     const stalled: Holder[] = [];
     const overdue: Holder[] = [];
     for (const [holder, progress] of this.#holders) {

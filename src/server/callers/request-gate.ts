@@ -59,10 +59,13 @@ export class RequestGate {
     return this.#waiting.size * WAITING_REQUEST_BYTES;
   }
 
-  /** A refused client counts too. Otherwise stalled uploads could keep their reservations for good. */
   waitingConnections(): unknown[] {
-    const refused = this.#refusals.filter(({ atMs }) => this.#clock.monotonicMs() - atMs < WAIT_MS);
-    return [...this.#waiting.keys(), ...refused].map(({ connection }) => connection);
+    return Array.from(this.#waiting.keys(), ({ connection }) => connection);
+  }
+
+  /** Those that were refused within WAIT_MS. */
+  refusedConnections(): unknown[] {
+    return this.#refusals.filter(({ atMs }) => this.nowMs - atMs < WAIT_MS).map(({ connection }) => connection);
   }
 
   /** Records a change in the reservations. Their holders report them to the budget as well. */
@@ -77,9 +80,13 @@ export class RequestGate {
     const waits = mayWait && bytes > WAITING_REQUEST_BYTES;
     if (waits && this.waitingBytes < max * WAITING_SHARE) return 'wait';
     if (!waits && (total + bytes <= ceilingBytes || this.#isGuaranteed(bytes))) return 'admit';
+    this.noteRefusal(connection);
+    return 'refuse';
+  }
+
+  noteRefusal(connection: unknown): void {
     const other = this.#refusals.filter((refusal) => refusal.connection !== connection).slice(0, 1);
     this.#refusals = [{ connection, atMs: this.#clock.monotonicMs() }, ...other];
-    return 'refuse';
   }
 
   wait(request: WaitingRequest, waitMs = WAIT_MS): void {

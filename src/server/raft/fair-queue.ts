@@ -52,8 +52,8 @@ export class FairQueue<T extends { readonly sizeBytes: number; readonly sinceMs:
     return this.#size;
   }
 
-  has(connection: unknown): boolean {
-    return this.#flows.has(connection);
+  bytesOf(connection: unknown): number {
+    return this.#flows.get(connection)?.bytes ?? 0;
   }
 
   push(connection: unknown, item: T): void {

@@ -169,6 +169,10 @@ export class RaftNode {
     return this.#reads.totals;
   }
 
+  get pendingReads(): number {
+    return this.#reads.size;
+  }
+
   /** See Raft.mayFollow(). */
   mayFollow(term: number): boolean {
     return this.#deps.raft.mayFollow(term);

@@ -53,6 +53,10 @@ export class ReadIndexBatcher {
     this.#deps = deps;
   }
 
+  get size(): number {
+    return this.#size;
+  }
+
   /** A linearizable read. Rejects with Timeout, Stopped or TooManyRequests. */
   add(): Promise<void> {
     return this.#add(false);

@@ -27,8 +27,11 @@ const WRITE_OVERHEAD_BYTES = 1024;
 const BYTES_PER_APPLY_MS = 25 * 1024;
 /** The memory of a pending call, besides its request. */
 const CALL_BYTES = 2048;
-/** The limit is higher by this factor for connections without a queue. */
-const UNQUEUED_FACTOR = 1.125;
+/**
+ * Above the limit on pending writes, this much more is kept for light connections. One may take half of what is left of
+ * it, so heavier ones never use it up.
+ */
+const RESERVE_SHARE = 1 / 8;
 /** Nothing is admitted above this apply backlog. The window alone would not bound it, because timeouts free the window. */
 const UNAPPLIED_ENTRIES_MAX = 5000;
 /** Of a longer time without progress, only this much counts as queueing delay. */
@@ -63,7 +66,7 @@ export interface WriteAdmissionDeps {
   readonly isLogFull?: (() => boolean) | undefined;
   /** The size of the peers' proposals that wait here. Default: 0. */
   readonly forwardedBytes?: (() => number) | undefined;
-  /** Beyond this much memory in pending proposals, connections with a queue are refused. Default: as with ample memory. */
+  /** Beyond this much memory in pending proposals, only light connections are served. Default: as with ample memory. */
   readonly pendingBytesMax?: number | undefined;
   /** Overrides the smallest window, for tests with few clients. */
   readonly windowBytes?: number | undefined;
@@ -96,16 +99,12 @@ export class WriteAdmission {
 
   /** Throws TooManyRequests if a new write must be refused. `client` is undefined for one that bypasses the queues. */
   check(client: Caller | undefined): void {
-    const { proposals, clock } = this.#deps;
-    const hasQueue = client !== undefined && this.#queue.has(client.connection);
-    const factor = client === undefined ? URGENT_WRITES_FACTOR : hasQueue ? 1 : UNQUEUED_FACTOR;
-    const pendingBytes = proposals.bytes + proposals.size * CALL_BYTES + (this.#deps.forwardedBytes?.() ?? 0);
-    if (pendingBytes >= factor * this.#pendingBytesMax) throw this.#refuse();
+    if (!this.#hasMemoryFor(client)) throw this.#refuse();
     // No queue moves while the member is far behind, so its delay says nothing about the connection.
-    if (!hasQueue || this.#isFarBehind()) return;
+    if (client === undefined || this.#isFarBehind()) return;
     const delayMs = this.#queue.delayMs(client.connection, this.#serviceMs, this.#window.baseBytes);
     if (delayMs === 0) return;
-    const nowMs = clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (nowMs + delayMs > this.#deadlineOf(client, nowMs)) throw this.#refuse();
   }
 
@@ -148,6 +147,15 @@ export class WriteAdmission {
     this.#window.tick(nowMs);
     this.#queue.dropWhile((write) => !this.#checkViable(write, nowMs));
     if (!this.#isFarBehind()) this.#admitNext(nowMs);
+  }
+
+  #hasMemoryFor(client: Caller | undefined): boolean {
+    const { proposals, forwardedBytes } = this.#deps;
+    const bytes = proposals.bytes + proposals.size * CALL_BYTES + (forwardedBytes?.() ?? 0);
+    if (bytes < this.#pendingBytesMax) return true;
+    if (client === undefined) return bytes < URGENT_WRITES_FACTOR * this.#pendingBytesMax;
+    const ownBytes = this.#queue.bytesOf(client.connection) + (client.heldBytes ?? 0);
+    return bytes + 2 * ownBytes < (1 + RESERVE_SHARE) * this.#pendingBytesMax;
   }
 
   #deadlineOf({ deadlineMs = Infinity }: Caller, startMs: number): number {

@@ -7,16 +7,14 @@ import type { EntryOrigin } from '#core/apply/auth-command.ts';
 import type { Command } from '#core/apply/command.ts';
 import { EntryType, type Entry } from '#core/gen/raftpb.ts';
 import type { Clock } from '#core/ports/clock.ts';
-import { SLICE_GROWTH, grownSlice } from '#core/ports/slice-growth.ts';
+import { TimeBudget } from '#core/ports/time-budget.ts';
 import type { Proposals } from '../raft/proposals.ts';
 import type { Prefetcher } from './prefetcher.ts';
 import { readEntry } from './read-entry.ts';
 
-/** With a longer backlog, the member is falling behind its peers, and slices are not shortened. */
-const SHORT_BACKLOG_MAX = 2500;
 /** Entries applied between two checks for a full write buffer. */
 const ENTRIES_PER_CHECK = 32;
-/** How long one slice of a large write may block the event loop. */
+/** A large write gains nothing from a longer slice, because it sends no response until its end. */
 const LARGE_SLICE_MS = 3;
 /** Work units of a large write between two clock readings: a few tenths of a millisecond. */
 const LARGE_STEP_UNITS = 128;
@@ -24,6 +22,8 @@ const LARGE_STEP_UNITS = 128;
 export interface ApplyLoopDeps {
   readonly clock: Clock;
   readonly proposals: Proposals;
+  /** Default: a budget of its own. */
+  readonly time?: TimeBudget | undefined;
   /** Slices large writes by work units instead of by time. */
   readonly slices?: FixedSlices | undefined;
   /** Receives an exception of applying, after which the loop has stopped. Default: it is thrown. */
@@ -53,8 +53,6 @@ export interface EntryHandler {
    * Backpressure: how long to pause after the entries just applied, because the write buffer is filling. 0: no pause.
    */
   readonly takePauseMs?: (() => number) | undefined;
-  /** Whether a watch stream needs shorter event-loop iterations to keep up (watch/backlogged-streams.ts). */
-  readonly isWatchStarving?: ((nowMs: number) => boolean) | undefined;
   readonly prefetcher?: Prefetcher | undefined;
   /** Resolves once the NOSPACE alarm is raised, or the attempt has failed. */
   readonly raiseNoSpace: () => Promise<void>;
@@ -97,6 +95,7 @@ interface IndexWaiter {
 
 export class ApplyLoop {
   readonly #deps: ApplyLoopDeps;
+  readonly #time: TimeBudget;
   /** Undefined before the start. */
   #handler: EntryHandler | undefined;
   readonly #entries = new Queue<Entry>();
@@ -112,11 +111,10 @@ export class ApplyLoop {
   #large: LargeEntry | undefined;
   /** The latest reading of the monotonic clock. */
   #nowMs = 0;
-  /** The previous slice left work, and the next one follows without a pause. */
-  #isContinuing = false;
 
   constructor(deps: ApplyLoopDeps, appliedIndex: number, appliedTerm: number) {
     this.#deps = deps;
+    this.#time = deps.time ?? new TimeBudget();
     this.#appliedIndex = appliedIndex;
     this.#appliedTerm = appliedTerm;
   }
@@ -136,6 +134,11 @@ export class ApplyLoop {
 
   get backlog(): number {
     return this.#entries.size + (this.#large === undefined ? 0 : 1);
+  }
+
+  /** Whether entries wait for a flush or a prefetch, and not for the next slice. */
+  get isHeldUp(): boolean {
+    return this.backlog > 0 && (!this.#scheduled || this.#cancelPause !== undefined);
   }
 
   /** Whether an entry is being applied in slices. */
@@ -218,30 +221,23 @@ export class ApplyLoop {
     const { isBlocked, onApplied } = this.#handler;
     if (!this.#canContinue(isBlocked)) return;
     const startMs = clock.monotonicMs();
-    const sliceMs = this.#sliceMs(startMs);
+    const endMs = startMs + this.#time.sliceMs('apply', startMs);
     const before = this.#appliedIndex;
     this.#nowMs = startMs;
     for (let done = 1; !this.#isStopped && (this.#large !== undefined || this.#hasReadyEntry()); done++) {
       if (this.#large === undefined) this.#applyEntry(this.#entries.shift() as Entry);
       const isLarge = this.#large !== undefined;
       if (this.#large !== undefined && (!this.#canContinue(isBlocked) || !this.#sliceLarge(this.#large))) break;
-      if (this.#nowMs - startMs >= sliceMs) break;
+      if (this.#nowMs >= endMs) break;
       // One large write may fill the buffer by itself.
       if ((isLarge || done % ENTRIES_PER_CHECK === 0) && isBlocked()) break;
     }
+    this.#time.spent(startMs, this.#nowMs);
     if (this.#appliedIndex > before) {
       onApplied(this.#appliedIndex);
       this.#wakeWaiters();
     }
     this.#scheduleNext();
-  }
-
-  #sliceMs(startMs: number): number {
-    const othersMs = startMs - this.#nowMs;
-    if (this.backlog <= SHORT_BACKLOG_MAX && this.#running().isWatchStarving?.(startMs) === true)
-      return grownSlice(SLICE_GROWTH.applyBesideWatch, othersMs);
-    // Otherwise the time since the previous slice may have been idle.
-    return grownSlice(SLICE_GROWTH.apply, this.#isContinuing ? othersMs : 0);
   }
 
   #scheduleNext(): void {
@@ -253,10 +249,9 @@ export class ApplyLoop {
       this.#scheduled = false;
       this.#slice();
     };
-    this.#isContinuing = restMs === 0 && this.#canContinue(isBlocked);
     // Pause even if the queue is empty. Otherwise the next entries would be applied at once.
     if (restMs > 0) this.#cancelPause = clock.after(restMs, proceed);
-    else if (!this.#isContinuing) return;
+    else if (!this.#canContinue(isBlocked)) return;
     else if (this.#large === undefined || slices === undefined) clock.soon(proceed);
     else clock.after(slices.pauseMs, proceed);
     this.#scheduled = true;

@@ -6,6 +6,7 @@ import { checkClocks, checkVersions } from './environment.ts';
 import type { ClusterFacts } from './facts.ts';
 import { SEE_MEMBERS, STATUSES, type Finding, type Findings, type Status } from './finding.ts';
 import { checkData, checkRepair, checkScrub } from './integrity.ts';
+import { checkLatency } from './latency.ts';
 import { checkAuthentication, checkCertificates, checkPeerCertificates } from './security.ts';
 import { checkRestart, checkSettings } from './self-checks.ts';
 import { checkAlarms, checkCompaction, checkQuota } from './storage.ts';
@@ -16,6 +17,7 @@ const CHECKS = {
   'fault-tolerance': checkFaultTolerance,
   lag: checkLag,
   disk: checkDisk,
+  latency: checkLatency,
   alarms: checkAlarms,
   quota: checkQuota,
   compaction: checkCompaction,

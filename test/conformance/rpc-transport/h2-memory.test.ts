@@ -86,8 +86,28 @@ describe('a connection above the memory budget', () => {
     expect(evictions()).toBe(1);
   });
 
+  it('has its calls refused at the ceiling, and stays open', async () => {
+    const { clock, held, send, evictions } = await connect();
+    for (let id = 1; id < 20; id += 2) await send(headers(id, block(undefined, { 'x-large': 'x'.repeat(16_000) })));
+    clock.advance(60_000);
+    expect(held.refusals.count('pending-requests')).toBeGreaterThan(0);
+    expect([held.isFull, held.total <= held.ceilingBytes, evictions()]).toEqual([true, true, 0]);
+  });
+
+  it('ignores the requests of thousands of refused calls, and still takes an Unlock', async () => {
+    const { held, calls, client, send } = await connect();
+    const ids = Array.from({ length: 10_000 }, (_, at) => 2 * at + 1);
+    client.send(Buffer.concat([...ids.map((id) => headers(id)), ...ids.map((id) => data(id))]));
+    await waitFor(() => expect(calls).toHaveLength(ids.length), 2);
+    const refused = held.refusals.count('pending-requests');
+    await send(headers(20_001, block('/v3lockpb.Lock/Unlock')));
+    expect(refused).toBeGreaterThan(9000);
+    expect([held.refusals.count('pending-requests'), held.refusals.count('flood')]).toEqual([refused, 0]);
+  });
+
   it('is evicted although it keeps sending large header blocks, which do not count as upload progress', async () => {
-    const { clock, send, evictions } = await connect();
+    const { clock, held, send, evictions } = await connect();
+    held.addWaiters(() => ['another']);
     const large = field('x-large', 'x'.repeat(16_000));
     for (let id = 1; id < 40 && evictions() === 0; id += 2) {
       await send(
@@ -121,7 +141,7 @@ describe('idle streaming calls', () => {
       });
       stream.on('error', () => {}).resume();
       if (isGrpc) stream.write(message(Buffer.of(1)));
-      await new Promise((resolve) => stream.once('data', resolve));
+      await new Promise((resolve) => stream.once('data', resolve).once('end', resolve));
     }
     held.addWaiters(() => ['another']);
     clock.advance(60_000);
@@ -147,7 +167,7 @@ describe('idle streaming calls', () => {
 
 it('an unread large response holds up no key read, even before the first check of the budget', async () => {
   const { clock, held, calls, client, send } = await connect();
-  const reads = new KeyReads(new JobRunner(clock, () => false), held, clock);
+  const reads = new KeyReads(new JobRunner(clock), held, clock);
   await send(headers(1), data(1));
   await send(headers(3), data(3));
   const range = Buffer.alloc(10 * BUDGET_BYTES);

@@ -126,7 +126,7 @@ test(
   { timeout: 120_000 },
   async () => {
     const random = new SeededRandom(8);
-    const jobs = new JobRunner(new NodeClock(), () => false);
+    const jobs = new JobRunner(new NodeClock());
     const logger = { child: () => logger, debug() {}, info() {}, warn: fail, error: fail };
     const meta = new Map([['consistent_index', new Uint8Array(8)]]);
     for (let round = 0; round < 12; round++) {

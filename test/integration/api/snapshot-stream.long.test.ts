@@ -53,7 +53,7 @@ beforeEach(async () => {
   rig = new StoreRig(openSmallDatabase(join(dir, 'data.mdb'), 300_000));
   threads = new ReaderThreads(lmdbOf(rig.backend), 1, silentLogger, 0);
   clock = new QuickClock();
-  jobs = new JobRunner(clock, () => false);
+  jobs = new JobRunner(clock);
   errors = [];
   random = new SeededRandom(3);
   const logger = { ...silentLogger, error: (message: string) => errors.push(message) };

@@ -34,7 +34,7 @@ class CountingJob implements Job<string> {
 
 describe('JobRunner', () => {
   it('completes and closes a small job synchronously', async () => {
-    const runner = new JobRunner(new ManualClock(), () => false);
+    const runner = new JobRunner(new ManualClock());
     const job = new CountingJob('small', 10);
     const result = runner.run(job);
     expect([job.left <= 0, job.closed, runner.running]).toEqual([true, 1, 0]);
@@ -44,7 +44,7 @@ describe('JobRunner', () => {
   it('alternates between long jobs, one time slice each', async () => {
     const clock = new ManualClock();
     clock.costMs = 1;
-    const runner = new JobRunner(clock, () => false);
+    const runner = new JobRunner(clock);
     const log: string[] = [];
     const [a, b] = [runner.run(new CountingJob('a', 1000, log)), runner.run(new CountingJob('b', 1000, log))];
     expect(runner.running).toBe(2);
@@ -57,7 +57,7 @@ describe('JobRunner', () => {
   it('rejects and closes running jobs on stop, and any job submitted later', async () => {
     const clock = new ManualClock();
     clock.costMs = 1;
-    const runner = new JobRunner(clock, () => false);
+    const runner = new JobRunner(clock);
     const jobs = [new CountingJob('under way', 1_000_000), new CountingJob('late', 10)] as const;
     const first = runner.run(jobs[0]);
     runner.stop();
@@ -69,26 +69,20 @@ describe('JobRunner', () => {
     expect(jobs[1].left).toBe(10);
   });
 
-  it('shortens its time slices while other work is waiting', () => {
-    const countSlices = (areOthersWaiting: boolean): number => {
-      const clock = new ManualClock();
-      clock.costMs = 0.05;
-      let count = 0;
-      const soon = clock.soon.bind(clock);
-      clock.soon = (run) => {
-        count++;
-        soon(run);
-      };
-      void new JobRunner(clock, () => areOthersWaiting).run(new CountingJob('long', 50_000_000));
-      clock.advance(10_000);
-      return count;
-    };
-    expect(countSlices(true)).toBeGreaterThan(3 * countSlices(false));
-    expect(countSlices(false)).toBeGreaterThan(10);
+  it.each([
+    [0, 0.25],
+    [100, 3],
+  ])('after %d ms of other work, a slice takes %d ms', (othersMs, sliceMs) => {
+    const due: (() => void)[] = [];
+    const clock = Object.assign(new ManualClock(), { soon: (run: () => void) => void due.push(run) });
+    void new JobRunner(clock).run({ step: () => (clock.nowMs += 0.125) < 0, result: () => 0, close: () => {} });
+    const startMs = (clock.nowMs += othersMs);
+    for (const run of due.splice(0)) run();
+    expect(clock.nowMs - startMs).toBe(sliceMs);
   });
 
   it('rejects with what a job throws, and closes it once', async () => {
-    const runner = new JobRunner(new ManualClock(), () => false);
+    const runner = new JobRunner(new ManualClock());
     const job = new CountingJob('bad', Infinity);
     await expect(runner.run(job)).rejects.toThrow('bad broke');
     expect(job.closed).toBe(1);
@@ -97,7 +91,7 @@ describe('JobRunner', () => {
   it('skips a blocked job and continues with the others', async () => {
     const clock = new ManualClock();
     clock.costMs = 1;
-    const runner = new JobRunner(clock, () => false);
+    const runner = new JobRunner(clock);
     let blocked = true;
     const log: string[] = [];
     const waiting = runner.run(new CountingJob('waiting', 500, log), () => blocked);
@@ -112,7 +106,7 @@ describe('JobRunner', () => {
 
   it('does not keep a new job waiting for the next poll of a blocked one', () => {
     const clock = new ManualClock();
-    const runner = new JobRunner(clock, () => false);
+    const runner = new JobRunner(clock);
     void runner.run(new CountingJob('waiting', 500), () => true);
     // Each step uses up a complete slice.
     let steps = 0;

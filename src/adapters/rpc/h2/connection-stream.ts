@@ -20,7 +20,6 @@ export interface ConnectionStream {
   /** The server has responded, at least in part. A reset by the client then does not count as a flood. */
   readonly hasResponded: boolean;
   /** See Holder. */
-  readonly admittedBytes?: number;
   readonly sharedBytes?: number;
   readonly waitingBytes?: number;
   /** Returns false when the client sent more than its window allows. `frameBytes` counts padding too. */
@@ -40,7 +39,10 @@ export interface StreamOwner {
   readonly scheduler: SendScheduler;
   readonly receiveWindow: ReceiveWindow;
   readonly uploads: Uploads;
-  readonly budget: Pick<MemoryBudget, 'pool' | 'shared' | 'sharedAdmitted' | 'admittedChanged'>;
+  readonly budget: Pick<MemoryBudget, 'pool' | 'shared' | 'sharedAdmitted' | 'admitsCall'>;
+  /** See Holder. */
+  readonly heldBytes: number;
+  readonly admittedBytes: number;
   readonly maxReceiveBytes: number;
   /** Whether the connection's send window and the socket can take `bytes` now. */
   mayWrite(bytes: number): boolean;
@@ -50,6 +52,9 @@ export interface StreamOwner {
   queued(): void;
   /** The stream's memory use changed by `byBytes`, which may be negative. */
   memoryChanged(byBytes: number): void;
+  admittedChanged(byBytes: number): void;
+  /** The release of the call's `bytes` does not show that the client makes progress. */
+  noteRefusedCall(streamId: number, bytes: number): void;
   /** Counts and logs a refusal. */
   refused(limit: Limit, reason: string): void;
   /** The stream is closed: both sides have finished, or one has reset it. */

@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net';
 import { Code } from '#core/base/etcd-error.ts';
-import { SMALL_RESPONSE_BYTES, type Holder, type MemoryBudget } from '#server/callers/memory-budget.ts';
+import type { Holder, MemoryBudget } from '#server/callers/memory-budget.ts';
 import type { Limit } from '#server/callers/refusals.ts';
 import { peerOf } from '../connection.ts';
 import { type PingPolicy, pingPolicy, TOO_MANY_PINGS } from '../ping-policy.ts';
@@ -74,6 +74,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   readonly budget: MemoryBudget;
   readonly maxReceiveBytes: number;
   isFlushDue = false;
+  admittedBytes = 0;
   readonly #owner: ConnectionOwner;
   readonly #socket: Socket;
   readonly #readScheduler: ReadScheduler;
@@ -95,6 +96,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   /** Whether a call has written or queued a small response since the last flush. */
   #hasResponded = false;
   readonly #recentlyClosed = new RecentlyClosed();
+  /** Any number of refused calls may have their requests in flight, so DATA up to this stream is no flood. */
+  #lastRefusedId = 0;
   /** GOAWAY is sent: new streams are ignored, and the connection ends with the last open one. */
   #isGoingAway = false;
   /** Nothing more is read or sent. */
@@ -231,9 +234,9 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     return this.peer.connection;
   }
 
-  get admittedBytes(): number {
-    if (this.#heldBytes <= SMALL_RESPONSE_BYTES) return 0;
-    return this.#streams.all().reduce((sum, stream) => sum + (stream.admittedBytes ?? 0), 0);
+  admittedChanged(byBytes: number): void {
+    this.admittedBytes += byBytes;
+    this.budget.admittedChanged(byBytes);
   }
 
   get sharedBytes(): number {
@@ -264,6 +267,11 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.#heldBytes += byBytes;
     if (byBytes < 0) this.#releasedBytes -= byBytes;
     this.#owner.options.held.changed(byBytes);
+  }
+
+  noteRefusedCall(streamId: number, bytes: number): void {
+    this.#lastRefusedId = Math.max(this.#lastRefusedId, streamId);
+    this.#releasedBytes -= bytes;
   }
 
   evict(): void {
@@ -517,7 +525,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   /** Handles DATA for a stream that is not open for receiving. */
   #onStrayFrame(streamId: number): void {
     this.#checkNotIdle(streamId, 'DATA');
-    if (this.#wasRecentlyClosed(streamId)) return;
+    if (streamId <= this.#lastRefusedId || this.#wasRecentlyClosed(streamId)) return;
     this.#guard.onIdleFrame(this.#readScheduler.nowMs);
     this.#resetStream(streamId, ErrorCode.StreamClosed);
   }

@@ -20,6 +20,8 @@ import type { Uploader } from './uploads.ts';
 const STREAM_BYTES = 2048;
 /** Requests up to this size are covered by STREAM_BYTES and not accounted separately. */
 const SMALL_REQUEST_BYTES = 1024;
+/** Calls for which the others may be waiting. The ceiling does not refuse them. */
+const RELIEVING = /\/(?:Unlock|Resign|LeaseRevoke|Compact|Alarm)$/;
 
 interface PendingStatus {
   readonly code: number;
@@ -43,6 +45,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
   #receiveWindow = STREAM_WINDOW_BYTES;
   #unacknowledged = 0;
   #outbound: Outbound | undefined;
+  #hasData = false;
   #areHeadersSent = false;
   #pendingStatus: PendingStatus | undefined;
   /** The status is written, or waits behind queued messages. */
@@ -82,7 +85,10 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
     if (this.#isOver) return;
     this.#receiver = receiver;
     // Waiting frees nothing of an idle stream, so it must not fill the budget.
-    if (receiver.isStreaming !== true || !this.#owner.budget.pool.tryAddStream(this.#baseBytes)) return;
+    if (receiver.isStreaming !== true || !this.#owner.budget.pool.tryAddStream(this.#baseBytes)) {
+      this.#refuseAtCeiling();
+      return;
+    }
     this.#pooledBytes = this.#baseBytes;
     this.#baseBytes = 0;
     this.#account();
@@ -121,6 +127,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
 
   refuseUpload(): void {
     this.#inbound?.discard();
+    this.#owner.noteRefusedCall(this.id, this.#reportedBytes);
     this.#owner.refused('pending-requests', 'no memory for the request');
     this.#fail(etcdError('TooManyRequests'));
   }
@@ -128,11 +135,15 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
   // ---- Frames from the client ----
 
   data(buf: Buffer, start: number, end: number, frameBytes: number, isEnd: boolean): boolean {
+    const isFirst = !this.#hasData;
+    this.#hasData = true;
     this.#receiveWindow -= frameBytes;
     if (this.#receiveWindow < 0) return false;
     this.#unacknowledged += frameBytes;
     // Set before delivery, because a unary call may send its response synchronously.
     if (isEnd) this.#isRemoteClosed = true;
+    // A client may open thousands of streams before it sends the first request.
+    if (isFirst && frameBytes > SMALL_REQUEST_BYTES && this.#pooledBytes === 0 && this.#refuseAtCeiling()) return true;
     if (this.#inbound === undefined && isOneMessage(buf, start, end)) {
       const message = buf.subarray(start + MESSAGE_PREFIX_BYTES, end);
       // Copy unless the request ends here: the call may retain the message, and a view would pin the receive buffer.
@@ -270,6 +281,15 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
     return bytes;
   }
 
+  /** Returns whether it has refused the call. */
+  #refuseAtCeiling(): boolean {
+    const { budget, peer, heldBytes, admittedBytes } = this.#owner;
+    if (budget.admitsCall(peer.connection, heldBytes - admittedBytes - this.#reportedBytes)) return false;
+    if (RELIEVING.test(this.metadata.get(':path') ?? '')) return false;
+    this.refuseUpload();
+    return true;
+  }
+
   #input(): Inbound {
     this.#inbound ??= new Inbound(
       () => this.#receiver,
@@ -363,7 +383,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
 
   #setAdmitted(bytes: number): void {
     if (bytes === this.#reportedAdmittedBytes) return;
-    this.#owner.budget.admittedChanged(bytes - this.#reportedAdmittedBytes);
+    this.#owner.admittedChanged(bytes - this.#reportedAdmittedBytes);
     this.#reportedAdmittedBytes = bytes;
   }
 

@@ -48,7 +48,7 @@ export class ReadScheduler {
       const parsed = parser.feed(chunk, isDone);
       if (parsed === chunk.length || isClosed()) return;
       this.#later = chunk.subarray(parsed);
-      setImmediate(this.pause());
+      clock.soon(this.pause());
     } catch (error) {
       onError(error);
     }

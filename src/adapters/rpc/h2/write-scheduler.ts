@@ -10,7 +10,7 @@
  */
 
 import type { Clock } from '#core/ports/clock.ts';
-import { SLICE_GROWTH, grownSlice } from '#core/ports/slice-growth.ts';
+import type { TimeBudget } from '#core/ports/time-budget.ts';
 import type { MemoryBudget } from '#server/callers/memory-budget.ts';
 
 /** More small calls are expected for this long after a small response. */
@@ -32,19 +32,17 @@ export interface ScheduledWriter {
 export class WriteScheduler {
   readonly #clock: Clock;
   readonly #budget: Pick<MemoryBudget, 'isFull'>;
+  readonly #time: TimeBudget;
   #due: ScheduledWriter[] = [];
   /** Writers waiting to send a chunk, in round-robin order. */
   readonly #waiting = new Set<ScheduledWriter>();
   #isScheduled = false;
   #respondedMs = -Infinity;
-  /** End of the previous iteration's writes, if writers were left waiting. The event loop has not slept since. */
-  #leftMs: number | undefined;
-  /** End of the previous iteration's writes, plus the time spent on streaming writers since. */
-  #endedMs = -Infinity;
   /** How long streaming writers may still send until the next iteration's writes. */
   #streamingMs = 0;
 
-  constructor(clock: Clock, budget: Pick<MemoryBudget, 'isFull'>) {
+  constructor(clock: Clock, budget: Pick<MemoryBudget, 'isFull'>, time: TimeBudget) {
+    this.#time = time;
     this.#budget = budget;
     this.#clock = clock;
   }
@@ -62,18 +60,19 @@ export class WriteScheduler {
    * a streaming writer must continue from here to send more than one chunk per iteration.
    */
   drained(sender: ScheduledWriter): void {
-    if (this.#streamingMs > 0 && sender.isStreaming && sender.hasChunk) this.#endedMs += this.#stream(sender);
+    if (this.#streamingMs > 0 && sender.isStreaming && sender.hasChunk) this.#stream(sender);
     this.add(sender);
   }
 
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    setImmediate(() => this.#run());
+    this.#clock.soon(() => this.#run());
   }
 
   #run(): void {
     this.#isScheduled = false;
+    const hasWaited = this.#waiting.size > 0;
     const due = this.#due;
     this.#due = [];
     let hasResponded = false;
@@ -84,14 +83,12 @@ export class WriteScheduler {
     }
     const nowMs = this.#clock.monotonicMs();
     if (hasResponded) this.#respondedMs = nowMs;
-    this.#streamingMs = 0;
-    if (this.#waiting.size > 0) this.#sendChunks(nowMs);
-    else this.#endedMs = nowMs;
+    this.#streamingMs = this.#time.sliceMs('events', nowMs);
+    if (this.#waiting.size > 0) this.#sendChunks(nowMs, hasWaited);
   }
 
-  #sendChunks(startMs: number): void {
-    const othersMs = startMs - (this.#leftMs ?? startMs);
-    const endMs = startMs + grownSlice(SLICE_GROWTH.send, othersMs);
+  #sendChunks(startMs: number, hasWaited: boolean): void {
+    const endMs = startMs + this.#time.sliceMs('responses', startMs, hasWaited);
     // When the memory budget is full, a connection that makes no progress may be closed. So every waiting writer
     // must send a chunk in this iteration.
     let owed = this.#budget.isFull ? this.#waiting.size : 0;
@@ -104,31 +101,28 @@ export class WriteScheduler {
       nowMs = this.#clock.monotonicMs();
       if (--owed <= 0 && nowMs >= endMs) break;
     }
-    this.#streamingMs = grownSlice(SLICE_GROWTH.stream, startMs - this.#endedMs) - (nowMs - startMs);
-    this.#endedMs = nowMs + this.#sendStreams();
-    this.#leftMs = this.#waiting.size > 0 ? this.#endedMs : undefined;
+    this.#time.spent(startMs, nowMs);
+    this.#sendStreams();
     if (this.#waiting.size > 0) this.#schedule();
   }
 
-  /** Sends further chunks of streaming writers, round-robin, while they have time left. Returns the time used. */
-  #sendStreams(): number {
-    let usedMs = 0;
+  /** Sends further chunks of streaming writers, round-robin, while they have time left. */
+  #sendStreams(): void {
     for (const sender of this.#waiting) {
       if (this.#streamingMs <= 0) break;
       if (!sender.isStreaming) continue;
       this.#waiting.delete(sender);
-      if (sender.hasChunk) usedMs += this.#stream(sender);
+      if (sender.hasChunk) this.#stream(sender);
       if (sender.hasChunk) this.#waiting.add(sender);
     }
-    return usedMs;
   }
 
-  /** Sends one chunk of a streaming writer. Returns the time used. */
-  #stream(sender: ScheduledWriter): number {
+  /** Sends one chunk of a streaming writer. */
+  #stream(sender: ScheduledWriter): void {
     const startMs = this.#clock.monotonicMs();
     sender.sendChunk(false);
-    const usedMs = this.#clock.monotonicMs() - startMs;
-    this.#streamingMs -= usedMs;
-    return usedMs;
+    const endMs = this.#clock.monotonicMs();
+    this.#time.spent(startMs, endMs);
+    this.#streamingMs -= endMs - startMs;
   }
 }

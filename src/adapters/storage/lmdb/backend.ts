@@ -10,6 +10,7 @@ import {
   type CopyCheck,
 } from '#core/mvcc/backend.ts';
 import { mapSizeBytes } from './address-space.ts';
+import { TimeBudget } from '#core/ports/time-budget.ts';
 import { Committer } from './commit.ts';
 import type { Environment } from './environment.ts';
 import { commitFailure } from './failures.ts';
@@ -30,12 +31,18 @@ export interface LmdbBackendOptions {
   readonly noSync?: boolean;
   /** Limits the warm-up of a replaced file. Default: Node's figure, which misses the limit of a parent cgroup. */
   readonly availableMemoryBytes?: () => number;
+  /** Default: commits have a budget of their own. */
+  readonly time?: TimeBudget;
 }
 
 /** Creates the file if there is none. Throws an Error that names the path if it is damaged or not a database. */
 export function openLmdbBackend(options: LmdbBackendOptions): LmdbBackend {
-  const { path, noSync = false, availableMemoryBytes } = options;
-  return new LmdbBackend({ path, mapSizeBytes: options.mapSizeBytes ?? mapSizeBytes(), noSync }, availableMemoryBytes);
+  const { path, noSync = false, availableMemoryBytes, time } = options;
+  return new LmdbBackend(
+    { path, mapSizeBytes: options.mapSizeBytes ?? mapSizeBytes(), noSync },
+    availableMemoryBytes,
+    time,
+  );
 }
 
 /** Version of the table and row formats (docs/internals/formats.md). */
@@ -48,6 +55,7 @@ export class LmdbBackend implements StoredBackend {
   readonly imageForm = `lmdb${FORMAT_VERSION}-tables${TABLES_VERSION}-${process.arch}`;
   readonly #options: DataFileOptions;
   readonly #availableMemoryBytes: () => number;
+  readonly #time: TimeBudget;
   #environment: Environment;
   /** Identifies the current data file. Incremented whenever the file is replaced. */
   #file = 0;
@@ -62,11 +70,16 @@ export class LmdbBackend implements StoredBackend {
   #warmUp: WarmUp | undefined;
   #rewriting: Rewriting | undefined;
 
-  constructor(options: DataFileOptions, availableMemoryBytes = (): number => process.availableMemory()) {
+  constructor(
+    options: DataFileOptions,
+    availableMemoryBytes = (): number => process.availableMemory(),
+    time = new TimeBudget(),
+  ) {
+    this.#time = time;
     this.#availableMemoryBytes = availableMemoryBytes;
     this.#options = options;
     this.#environment = openDataFile(options);
-    this.#committer = new Committer(this.#environment);
+    this.#committer = new Committer(this.#environment, time);
   }
 
   get pageBytes(): number {
@@ -219,7 +232,7 @@ export class LmdbBackend implements StoredBackend {
     const former = this.#environment;
     this.#environment = rewritten.environment;
     this.#file++;
-    this.#committer = new Committer(rewritten.environment);
+    this.#committer = new Committer(rewritten.environment, this.#time);
     this.#warmUp?.stop();
     // The former file's pages leave the page cache when it is freed. Reading more than half of the available memory
     // would evict other data.

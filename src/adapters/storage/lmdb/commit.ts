@@ -1,18 +1,11 @@
 /** Turns a batch into one durable transaction, without holding the event loop for long. */
 import { assert } from '#core/base/assert.ts';
 import type { Batch, Operations, Table } from '#core/mvcc/backend.ts';
-import { SLICE_GROWTH, grownSlice } from '#core/ports/slice-growth.ts';
+import type { TimeBudget } from '#core/ports/time-budget.ts';
 import type { Environment } from './environment.ts';
 import { LongKeyWriter, isLongKey, nextNodeId } from './long-keys.ts';
 import { WriteInstructions } from './native/write-instructions.ts';
 
-/**
- * The slice while there is no other work, and the longest one unless a caller waits for the commit. Slices are timed,
- * because a batch may compute its operations as they are read.
- */
-const SLICE_MS = 0.35;
-/** A shorter gap between two slices means that there was no other work. */
-const IDLE_ITERATION_MS = 0.02;
 /**
  * Pause between the slices of a batch that no caller awaits. Without it, 100,000 rows would occupy a core for a while.
  */
@@ -21,15 +14,15 @@ const REST_MS = 1;
 /** Commits batches to one environment, one at a time. */
 export class Committer {
   readonly #environment: Environment;
+  readonly #time: TimeBudget;
   readonly #instructions = new WriteInstructions();
   /** Set only while a batch with long keys is being prepared. */
   #longKeys: LongKeyWriter | undefined;
   /** undefined: not looked up yet. */
   #nextNodeId: number | undefined;
-  /** When the last slice ended. */
-  #sliceEndMs = 0;
 
-  constructor(environment: Environment) {
+  constructor(environment: Environment, time: TimeBudget) {
+    this.#time = time;
     this.#environment = environment;
   }
 
@@ -39,7 +32,6 @@ export class Committer {
       this.#instructions.reset();
       done(error);
     };
-    this.#sliceEndMs = performance.now();
     this.#prepareSlices(batch, batch.operations(), (error) => {
       this.#endLongKeys();
       if (error === undefined) this.#environment.write(this.#instructions, ended);
@@ -47,33 +39,37 @@ export class Committer {
     });
   }
 
-  #prepareSlices(batch: Batch, operations: Operations, ready: (error: Error | undefined) => void): void {
+  #prepareSlices(
+    batch: Batch,
+    operations: Operations,
+    ready: (error: Error | undefined) => void,
+    hasWaited = false,
+  ): void {
     const isAwaited = batch.isAwaited?.() ?? true;
     let isOver: boolean;
     try {
-      isOver = this.#prepareSlice(operations, isAwaited ? Infinity : SLICE_MS);
+      isOver = this.#prepareSlice(operations, hasWaited);
     } catch (error) {
       queueMicrotask(() => ready(error as Error));
       return;
     }
-    const resume = (): void => this.#prepareSlices(batch, operations, ready);
+    const resume = (): void => this.#prepareSlices(batch, operations, ready, isAwaited);
     if (isOver) ready(undefined);
     else if (isAwaited) setImmediate(resume);
     else setTimeout(resume, REST_MS);
   }
 
-  /** Returns true once all operations are prepared. */
-  #prepareSlice(operations: Operations, sliceMsMax: number): boolean {
+  /** Returns true once all operations are prepared. Slices are timed, because a batch may compute them as they are read. */
+  #prepareSlice(operations: Operations, hasWaited: boolean): boolean {
     const startMs = performance.now();
-    const othersMs = startMs - this.#sliceEndMs;
-    const sliceMs =
-      othersMs < IDLE_ITERATION_MS ? SLICE_MS : Math.min(grownSlice(SLICE_GROWTH.commit, othersMs), sliceMsMax);
-    while (operations.next()) {
+    const endMs = startMs + this.#time.sliceMs('commit', startMs, hasWaited);
+    let nowMs = startMs;
+    while (nowMs < endMs && operations.next()) {
       this.#prepare(operations.table, operations.key, operations.value);
-      this.#sliceEndMs = performance.now();
-      if (this.#sliceEndMs - startMs >= sliceMs) return false;
+      nowMs = performance.now();
     }
-    return true;
+    this.#time.spent(startMs, nowMs);
+    return nowMs < endMs;
   }
 
   #prepare(table: Table, key: Uint8Array, value: Uint8Array | undefined): void {

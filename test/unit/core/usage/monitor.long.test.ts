@@ -33,7 +33,7 @@ class Rig {
 
   constructor() {
     const { clock, store } = this;
-    const deps = { clock, store, jobs: new JobRunner(clock, () => false), logger: silentLogger };
+    const deps = { clock, store, jobs: new JobRunner(clock), logger: silentLogger };
     this.monitor = new UsageMonitor(deps as unknown as UsageMonitorDeps, QUOTAS);
   }
 

@@ -13,7 +13,7 @@ const callerOf = (connection: string): Caller => ({ ...SELF, connection });
 function rig() {
   const clock = new ManualClock();
   const budget = new MemoryBudget(clock, 8 * MIB);
-  const reads = new KeyReads(new JobRunner(clock, () => false), budget, clock);
+  const reads = new KeyReads(new JobRunner(clock), budget, clock);
   const advance = async (ms: number): Promise<void> => {
     clock.advance(ms);
     await new Promise(setImmediate);

@@ -55,7 +55,7 @@ function rig(bytesMax = 1e12, poolBytes = Infinity) {
   // Every clock read uses up a complete time slice.
   clock.costMs = 1;
   const held = new MemoryBudget(clock, bytesMax, undefined, poolBytes);
-  const jobs = new JobRunner(clock, () => false);
+  const jobs = new JobRunner(clock);
   const reads = new LargeReads(jobs, held, clock);
   const done: string[] = [];
   const start = (client: Client, name: string, units: number): Promise<void> =>

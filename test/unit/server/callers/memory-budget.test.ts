@@ -36,10 +36,10 @@ class Connection implements Holder {
   }
 }
 
-function rig(max: number, memoryBytes?: number) {
+function rig(max: number) {
   const clock = new ManualClock();
   const refusals = new Refusals();
-  const held = new MemoryBudget(clock, max, refusals, memoryBytes);
+  const held = new MemoryBudget(clock, max, refusals);
   const waiting: unknown[] = [];
   held.addWaiters(() => waiting);
   const open = (bytes: number): Connection => {
@@ -79,18 +79,30 @@ describe('MemoryBudget', () => {
     expect(reader.isEvicted).toBe(false);
   });
 
-  it.each([
-    ['three times the limit', Infinity, 300],
-    ["a share of a small member's memory", 4_000_000, 150],
-  ])('keeps connections whose requests wait for the server, up to %s', (_, memoryBytes, length) => {
-    const { held, clock, open, waiting } = rig(1_000_000, memoryBytes);
+  it('at the ceiling, refuses the calls of connections above an equal share, which then count as waiting', () => {
+    const { held, clock, open } = rig(1_000_000);
+    const [stalled, busy] = [open(1_200_000), open(300_000)];
+    expect(held.admitsCall(busy.connection, busy.heldBytes)).toBe(true);
+    const small = open(1000);
+    clock.advance(10_000);
+    expect(stalled.isEvicted).toBe(false);
+    expect([small, busy].map(({ connection, heldBytes }) => held.admitsCall(connection, heldBytes))).toEqual([
+      true,
+      false,
+    ]);
+    clock.advance(2000);
+    expect([stalled.isEvicted, busy.isEvicted]).toEqual([true, false]);
+  });
+
+  it('keeps connections whose requests wait for the server, up to twice the limit', () => {
+    const { held, clock, open, waiting } = rig(1_000_000);
     const writer = (): Connection => {
       const connection = open(10_000);
       connection.pendingBytes = 10_000;
       held.pendingChanged(10_000);
       return connection;
     };
-    const writers = Array.from({ length }, writer);
+    const writers = Array.from({ length: 200 }, writer);
     waiting.push('another');
     clock.advance(10_000);
     expect([writers.some(({ isEvicted }) => isEvicted), held.clientBytes]).toEqual([false, 0]);

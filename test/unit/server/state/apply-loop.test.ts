@@ -58,21 +58,19 @@ class Rig {
 
 describe('ApplyLoop', () => {
   test.each([
-    [0, 5],
-    [12, 12],
-    [100, 16],
+    [0, 2],
+    [8, 10],
+    [100, 15],
   ])('with a backlog and %d ms of other work, the next slice takes %d ms', (othersMs, sliceMs) => {
     const rig = new Rig();
     const due: (() => void)[] = [];
     rig.clock.soon = (run) => void due.push(run);
     rig.applyMs = 1;
-    // Idle time is not work, so it does not lengthen the first slice.
-    rig.clock.nowMs += 1000;
     rig.loop.push(Array.from({ length: 100 }, (_, at) => alarm(at + 1, 1n)));
-    expect(rig.loop.appliedIndex).toBe(5);
+    expect(rig.loop.appliedIndex).toBe(2);
     rig.clock.nowMs += othersMs;
     due.shift()?.();
-    expect(rig.loop.appliedIndex).toBe(5 + sliceMs);
+    expect(rig.loop.appliedIndex).toBe(2 + sliceMs);
   });
 
   test('applies every kind of entry in order, and reports the applied index once per batch', () => {

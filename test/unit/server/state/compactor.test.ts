@@ -23,7 +23,7 @@ function durationOf(revisions: number, pauses: CompactionPauses | undefined): nu
   };
   const jobs = [job];
   const compactor = new Compactor({
-    jobs: new JobRunner(clock, () => false),
+    jobs: new JobRunner(clock),
     logger: silentLogger,
     nextJob: () => jobs.shift(),
     flusher: { noteApplied: () => {}, flush: (done: () => void) => done() } as unknown as Flusher,
@@ -62,7 +62,7 @@ test("a compaction prepares its next batch during a commit unless clients write,
     commits.push(done);
   };
   new Compactor({
-    jobs: new JobRunner(clock, () => false),
+    jobs: new JobRunner(clock),
     logger: silentLogger,
     nextJob: () => ({ step, result: () => undefined, close: () => {} }),
     flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
@@ -103,7 +103,7 @@ function rateBeside(writesPerSecond: number, isAwaited = false): number {
     clock.after(10, done);
   };
   const compactor = new Compactor({
-    jobs: new JobRunner(clock, () => false),
+    jobs: new JobRunner(clock),
     logger: silentLogger,
     nextJob: () => ({ step, result: () => undefined, close: () => {} }),
     flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
@@ -144,7 +144,7 @@ test('on a nearly full volume a compaction commits in small batches', () => {
   };
   const jobs = [{ step, result: () => undefined, close: () => {} }];
   new Compactor({
-    jobs: new JobRunner(clock, () => false),
+    jobs: new JobRunner(clock),
     logger: silentLogger,
     nextJob: () => jobs.shift(),
     flusher: { noteApplied: () => {}, flush } as unknown as Flusher,

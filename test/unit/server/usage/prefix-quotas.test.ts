@@ -33,7 +33,7 @@ beforeEach(async () => {
   store = new MvccStore(new WriteBuffer(new MemoryBackend()));
   core = { linearizable: () => {} };
   authenticator = { permit: () => {} };
-  const jobs = new JobRunner(clock, () => false);
+  const jobs = new JobRunner(clock);
   const deps = { clock, store, core, authenticator, jobs, logger: silentLogger } as unknown as UsageMonitorDeps;
   const monitor = new UsageMonitor(deps, SETTINGS);
   write('/full/old');

@@ -119,6 +119,18 @@ test('a healthy cluster has no problems, and every check reports ok', () => {
   );
 });
 
+test('a slow member gets a note with its main reason, and a member without the metric no finding', () => {
+  const wait = (reason: string): string => `quorate_request_recent_wait_seconds{reason="${reason}"}`;
+  const { lines } = examine({
+    a: { series: { [wait('disk')]: 0.06, [wait('peers')]: 0.09 } },
+    b: { series: { [wait('disk')]: 0.06 } },
+  });
+  expect(lines.filter((line) => line.includes(' latency '))).toEqual([
+    'note latency [a] recent requests waited 150 ms on average, mostly for the peers',
+    'ok latency [b] recent requests waited less than 100 ms on average',
+  ]);
+});
+
 test('a check that an earlier release has no metrics for yields a note', () => {
   const series = Object.fromEntries([RELEASE, INFO, age('start'), age('backup')].map((name) => [name, undefined]));
   const { problems, report } = examine({ all: { series, flags: { isComplete: false } } });

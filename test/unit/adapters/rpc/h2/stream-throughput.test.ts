@@ -19,7 +19,7 @@ import {
   T,
   uint32,
 } from '../../../../support/h2-frames.ts';
-import { FakeClock } from '../fake-clock.ts';
+import { ManualTimers } from '../../../../support/manual-clock.ts';
 
 const INITIAL_WINDOW_SIZE = 4;
 const WINDOW_BYTES = 2 ** 30;
@@ -27,7 +27,7 @@ const CHUNK_MS = 1;
 
 /** The chunks sent in an iteration whose other work takes `othersMs`, on a stream with an endless backlog. */
 async function chunksPerIteration(othersMs: number, isHalfClosed: boolean): Promise<number> {
-  const clock = new FakeClock();
+  const clock = new ManualTimers();
   const calls: TransportCall[] = [];
   const ignore = (): void => {};
   const opener: CallOpener = {
@@ -59,7 +59,7 @@ async function chunksPerIteration(othersMs: number, isHalfClosed: boolean): Prom
   socket.push(Buffer.concat([PREFACE, ...windows, ...request]));
   while (calls.length === 0) await setImmediate();
   const response = new Uint8Array(WRITE_CHUNK_BYTES);
-  for (let count = 0; count < 100; count++) calls[0]?.sendMessage(response);
+  for (let count = 0; count < 200; count++) calls[0]?.sendMessage(response);
   await iterate();
   await iterate();
   const bytesBefore = writtenBytes;
@@ -69,9 +69,9 @@ async function chunksPerIteration(othersMs: number, isHalfClosed: boolean): Prom
 }
 
 it.each([
-  [0, 1],
-  [8, 8],
-  [100, 16],
+  [0, 4],
+  [4, 10],
+  [100, 28],
 ])('after %d ms of other work, a watch stream sends %d chunks of 1 ms', async (othersMs, chunks) => {
   expect(await chunksPerIteration(othersMs, false)).toBe(chunks);
 });

@@ -2,12 +2,14 @@ import { describe, expect, it } from 'vitest';
 import { ClientPool } from '#server/callers/client-pool.ts';
 import { WriteScheduler } from '#adapters/rpc/h2/write-scheduler.ts';
 import { WRITE_CHUNK_BYTES, SocketCapacity } from '#adapters/rpc/h2/socket-capacity.ts';
+import { TimeBudget } from '#core/ports/time-budget.ts';
+import { ManualTimers } from '../../../../support/manual-clock.ts';
 import { FakeClock } from '../fake-clock.ts';
 
 /** A chunk takes 1 ms. It is recorded under its sender's name, in capitals if it may be large. */
 function setUp(held = { isFull: false }) {
-  const clock = new FakeClock();
-  const scheduler = new WriteScheduler(clock, held);
+  const clock = new ManualTimers();
+  const scheduler = new WriteScheduler(clock, held, new TimeBudget());
   const sent: string[] = [];
   const add = (name: string, chunks: number): void => {
     let left = chunks;
@@ -57,14 +59,14 @@ describe('WriteScheduler', () => {
     expect(await iterate()).toBe('a b c d e f');
   });
 
-  it('gives long responses as much time as other work took, up to a limit', async () => {
+  it('gives long responses more time beside other work, up to a limit', async () => {
     const { clock, add, iterate } = setUp();
     add('a', 9);
     await iterate();
-    clock.advance(3);
-    expect(await iterate()).toBe('A A A');
+    clock.advance(8);
+    expect(await iterate()).toBe('A A');
     clock.advance(500);
-    expect(await iterate()).toBe('A A A A');
+    expect(await iterate()).toBe('A A A');
   });
 });
 
