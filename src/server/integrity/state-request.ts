@@ -44,7 +44,7 @@ export class StateRequest {
     if (this.#asked !== undefined && this.#asked.untilTick >= this.#tick) return this.#ask(this.#asked.peer);
     const leader = liveLeader();
     if (leader !== undefined && (this.#ignored.get(leader) ?? 0) >= IGNORED_MAX) return onUnsupported();
-    const peer = this.#nextPeer();
+    const peer = this.#nextPeer(leader);
     this.#asked = peer === undefined ? undefined : { peer, untilTick: 0 };
     if (peer !== undefined) this.#ask(peer);
   }
@@ -57,11 +57,15 @@ export class StateRequest {
     if (isAffirmed) this.#ignored.clear();
   }
 
-  /** The connected peers take turns. */
-  #nextPeer(): bigint | undefined {
-    const { transport, differing, sources = transport.peers() } = this.#deps;
+  /** The connected peers take turns. So does a leader that joined after this member last applied an entry, and is no peer yet. */
+  #nextPeer(leader: bigint | undefined): bigint | undefined {
+    const { transport, differing } = this.#deps;
+    const newcomer = leader === undefined || transport.peers().includes(leader) ? [] : [leader];
+    const { sources = [...transport.peers(), ...newcomer] } = this.#deps;
     const preferred = this.#tick <= SELECTIVE_TICKS ? sources.filter((id) => !differing.includes(id)) : [];
-    const peers = (preferred.length > 0 ? preferred : sources).filter((id) => transport.activeSince(id) !== undefined);
+    const peers = (preferred.length > 0 ? preferred : sources).filter(
+      (id) => newcomer.includes(id) || transport.activeSince(id) !== undefined,
+    );
     return peers[(peers.indexOf(this.#asked?.peer ?? 0n) + 1) % peers.length];
   }
 
