@@ -66,6 +66,8 @@ export interface MemoryPlan {
   readonly hasStorageThread: boolean;
   /** At this size of the write buffer, applying waits for the running flush. */
   readonly writeBufferBytes: number;
+  /** While snapshots pin more of the write buffer than this, a client's next snapshot waits. */
+  readonly snapshotPinBytes: number;
   /** Flushed entries that stay in memory for followers that lag. */
   readonly retainedLogBytes: number;
   /** Entries that a leader has sent to one follower, and that the follower has not acknowledged. */
@@ -117,6 +119,7 @@ export function planMemory({ availableBytes, cpus, readerThreads, hasBackup = fa
     blockPoolBytes,
     hasStorageThread,
     writeBufferBytes,
+    snapshotPinBytes: share(writeBufferBytes, 1 / 4),
     retainedLogBytes,
     inflightBytes: share(workingBytes, 1 / 32, 32),
     pendingWritesBytes,

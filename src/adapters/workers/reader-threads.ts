@@ -8,7 +8,7 @@ import { BLOCK_BYTES } from '#core/base/framed-block.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { StoredBackend } from '#core/mvcc/backend.ts';
 import type { RangeTask } from '#core/mvcc/range-task.ts';
-import type { PackedLayer } from '#core/mvcc/packed-layer.ts';
+import { buffersOf, type PackedLayer } from '#core/mvcc/packed-layer.ts';
 import { WorkerClient } from '../platform/worker-client.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { Logger } from '#core/ports/logger.ts';
@@ -128,9 +128,10 @@ export class ReaderThreads implements Readers {
       return chunk;
     };
     const spare = this.#takeSpare(thread);
+    const transfer = 'layers' in request ? [...spare, ...buffersOf(request.layers)] : spare;
     const call = thread.worker.call(
       { ...request, pages: shared.pages, spare },
-      { transfer: spare, signal, onProgress: (chunk) => onChunk?.(countBlocks(chunk)) },
+      { transfer, signal, onProgress: (chunk) => onChunk?.(countBlocks(chunk)) },
     );
     return {
       result: call.result.finally(shared.close).then(countBlocks) as Promise<ReadResults[R['kind']]>,

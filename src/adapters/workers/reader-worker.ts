@@ -7,7 +7,7 @@ import { rangeTaskResponseJob } from '#core/apply/range-response-job.ts';
 import { must } from '#core/base/assert.ts';
 import { BlockPool } from '#core/base/block-pool.ts';
 import type { BackendView } from '#core/mvcc/backend.ts';
-import { packedState } from '#core/mvcc/packed-layer.ts';
+import { buffersOf, packedState } from '#core/mvcc/packed-layer.ts';
 import type { RangeTask } from '#core/mvcc/range-task.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import { serveCalls, type ServedCall } from '../platform/worker-server.ts';
@@ -137,6 +137,8 @@ serveCalls<ReaderApi>(
     } finally {
       runningReads--;
       view.close();
+      // They may be as large as the write buffer, and nothing forces this thread to collect its garbage.
+      if ('layers' in request) for (const buffer of buffersOf(request.layers)) buffer.transfer(0);
     }
   },
   ({ segments }) => segments.map(({ buffer }) => buffer as ArrayBuffer),

@@ -110,6 +110,11 @@ export function* packLayer(layer: Layer): Work<PackedLayer> {
   return packer.finish();
 }
 
+/** Each segment of packLayer() has a buffer of its own, which can move to another thread. */
+export function buffersOf(layers: readonly PackedLayer[]): ArrayBuffer[] {
+  return layers.flat().map(({ buffer }) => buffer as ArrayBuffer);
+}
+
 /** A snapshot of `layers` (newest first) over `base`. It pins nothing, so it need not be released. */
 export function packedState(base: Reader, layers: readonly PackedLayer[]): Snapshot {
   const reader = new LayeredReader(layers.map(unpackLayer), base, new CursorPool(base));

@@ -65,6 +65,7 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
       buffer,
       jobs,
       clock,
+      pinnedBytesMax: memoryOf(platform).snapshotPinBytes,
       threads: {
         write: (local, path, meta) => new WorkerJob(services.server, { kind: 'snapshot', path, meta }, local),
         stream: (order) => streamSnapshot(services.server, order),

@@ -66,6 +66,7 @@ beforeEach(async () => {
     buffer: rig.buffer,
     meta: () => META,
     version: () => '3.6.0',
+    pinnedBytesMax: 1000,
     threads: {
       write: (local, path, meta) => new WorkerJob(parts, { kind: 'snapshot', path, meta }, local),
       stream: (order) => streamSnapshot(parts, order),
@@ -196,3 +197,11 @@ test.for([0, 5, 400])(
     expect(errors).toEqual([]);
   },
 );
+
+test('a snapshot that pins unflushed rows makes further ones wait until it is closed', async () => {
+  write(100);
+  const snapshot = await snapshots.open();
+  expect(snapshots.isFull).toBe(true);
+  snapshot.close();
+  expect(snapshots.isFull).toBe(false);
+});

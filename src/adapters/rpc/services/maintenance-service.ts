@@ -40,12 +40,12 @@ const SNAPSHOT_STALL_MS = 60_000;
 
 export function registerMaintenance(
   registry: ServiceRegistry,
-  server: DowngradeDeps & LeadershipDeps & Pick<Server, 'authenticator'>,
+  server: DowngradeDeps & LeadershipDeps & Pick<Server, 'authenticator' | 'jobs'>,
   maintenance: MaintenanceApi,
   snapshots: SnapshotSource,
 ): void {
   const { Alarm, Status, Defragment, Hash, HashKV, Snapshot, MoveLeader, Downgrade } = MaintenanceService.methods;
-  const { core, authenticator, clock } = server;
+  const { core, authenticator, clock, jobs } = server;
   registry.unary(Alarm.path, async (ctx, bytes) => {
     const response = await maintenance.alarm(ctx, decodeAlarmRequest(bytes));
     return encodeAlarmResponse(core.withHeader(response));
@@ -79,7 +79,10 @@ export function registerMaintenance(
   const slots = new FairSemaphore({ slots: SNAPSHOTS_MAX, waitingBytesMax: SNAPSHOT_WAITING_BYTES_MAX, nowMs });
   const sendSnapshot = async (call: StreamCall): Promise<void> => {
     await authenticator.requireSnapshots(call.ctx);
-    await slots.run(call.ctx, () => streamSnapshot(call, snapshots, clock));
+    await slots.run(call.ctx, async () => {
+      while (snapshots.isFull && !call.ctx.cancelled && !jobs.isStopped) await jobs.pause();
+      if (!call.ctx.cancelled) await streamSnapshot(call, snapshots, clock);
+    });
   };
   registry.serverStream(Snapshot.path, sendSnapshot, { isServedByLearner: () => true });
 }

@@ -13,7 +13,7 @@ import type { SnapshotOrder, SnapshotStream } from '#server/state/readers.ts';
 import type { DatabaseSnapshot, SnapshotSource } from '#server/state/snapshot-source.ts';
 import { fileChunks } from '../file-chunks.ts';
 import { TEMPORARY_SNAPSHOT_FILES } from '../database-files.ts';
-import { type FileJob, SnapshotCopy, type SnapshotCopyDeps } from './snapshot-copy.ts';
+import { type FileJob, SnapshotCopy, type SnapshotCopyDeps, type WrittenCopy } from './snapshot-copy.ts';
 import { SnapshotFileJob } from './snapshot-file-job.ts';
 import type { MetaRows } from './snapshot-job.ts';
 
@@ -42,6 +42,8 @@ export interface DatabaseSnapshotsDeps extends SnapshotCopyDeps {
   /** Version of the storage schema; empty where the database does not say. */
   readonly version: () => string;
   readonly threads?: SnapshotThreads | undefined;
+  /** See SnapshotSource.isFull. Default: no limit. */
+  readonly pinnedBytesMax?: number | undefined;
   /** Time from opening a snapshot until it is closed. */
   readonly seconds?: Histogram | undefined;
 }
@@ -59,6 +61,8 @@ export interface SnapshotThreads {
 export class DatabaseSnapshots implements SnapshotSource {
   readonly #deps: DatabaseSnapshotsDeps;
   #next = 1;
+  /** The write buffer's size when each snapshot that still pins it began. */
+  readonly #pinnedBytes = new Map<SnapshotCopy, number>();
 
   /** Removes what a killed process left behind. */
   constructor(deps: DatabaseSnapshotsDeps) {
@@ -68,15 +72,24 @@ export class DatabaseSnapshots implements SnapshotSource {
     }
   }
 
+  get isFull(): boolean {
+    return (
+      [...this.#pinnedBytes.values()].reduce((sum, bytes) => sum + bytes, 0) > (this.#deps.pinnedBytesMax ?? Infinity)
+    );
+  }
+
   async open(pieceBytes = SEGMENT_BYTES): Promise<DatabaseSnapshot> {
-    const { dir, clock, threads, seconds } = this.#deps;
+    const { dir, clock, threads, seconds, buffer } = this.#deps;
     const startMs = clock.monotonicMs();
     const path = `${dir}/${this.#next++}${SUFFIX}`;
     const [meta, version] = [this.#deps.meta(), this.#deps.version()];
     const copy = new SnapshotCopy(this.#deps, path, this.#fileJob(path, meta));
+    const write = (): Promise<WrittenCopy> => copy.written().finally(() => this.#pinnedBytes.delete(copy));
     const stream = threads?.stream({ meta, pieceBytes });
-    const stopPolling = threads && stream && limitPinning(clock, threads, stream, copy);
+    const stopPolling = threads && stream && limitPinning(clock, threads, stream, write);
+    this.#pinnedBytes.set(copy, buffer.bytes + buffer.flushingBytes);
     const release = (): void => {
+      this.#pinnedBytes.delete(copy);
       stopPolling?.();
       stream?.close();
       copy.close();
@@ -86,7 +99,7 @@ export class DatabaseSnapshots implements SnapshotSource {
       release();
     };
     try {
-      const sizeBytes = (stream && (await stream.sizeBytes)) ?? (await copy.written()).sizeBytes;
+      const sizeBytes = (stream && (await stream.sizeBytes)) ?? (await write()).sizeBytes;
       let isBegun = false;
       const pieces = async function* (): AsyncGenerator<Uint8Array> {
         assert(!isBegun, 'a snapshot is read twice');
@@ -131,14 +144,19 @@ export class DatabaseSnapshots implements SnapshotSource {
  * Once pinning the state becomes too costly, writes the temporary file and then closes the stream. Returns a function
  * that cancels the polling.
  */
-function limitPinning(clock: Clock, threads: SnapshotThreads, stream: SnapshotStream, copy: SnapshotCopy): () => void {
+function limitPinning(
+  clock: Clock,
+  threads: SnapshotThreads,
+  stream: SnapshotStream,
+  write: () => Promise<unknown>,
+): () => void {
   const lastMs = clock.monotonicMs() + PINNED_MS_MAX;
   const firstBytes = threads.databaseBytes();
   const end = (): void => stream.close();
   const poll = (): void => {
     const changeBytes = Math.abs(threads.databaseBytes() - firstBytes);
     if (changeBytes <= CHANGE_BYTES_MAX && clock.monotonicMs() < lastMs) cancel = clock.after(POLL_MS, poll);
-    else copy.written().then(end, end);
+    else write().then(end, end);
   };
   let cancel = clock.after(POLL_MS, poll);
   return () => cancel();

@@ -21,7 +21,7 @@ export class PageBuilder {
   readonly #fields: number[] = [];
   /**
    * The page buffer, reused for each page. Keys and values are packed from offset 0, and finish() moves them once the
-   * size of the element headers is known.
+   * size of the element headers is known. It never shrinks: a new one for each large row would outrun the garbage collector.
    */
   #page = new Uint8Array(PAGE_BYTES);
   #dataBytes = 0;
@@ -56,7 +56,7 @@ export class PageBuilder {
     this.#fields[fields + 2] = number;
     this.#dataBytes += key.length + value.length;
     if (this.#bytes() > this.#page.length) {
-      const grown = new Uint8Array(this.#pages() * PAGE_BYTES);
+      const grown = new Uint8Array(Math.max(this.#pages() * PAGE_BYTES, 2 * this.#page.length));
       grown.set(this.#page.subarray(0, at));
       this.#page = grown;
     }
@@ -78,8 +78,6 @@ export class PageBuilder {
     }
     this.count = 0;
     this.#dataBytes = 0;
-    // Do not retain a buffer that grew for one large row.
-    if (page.length > 16 * PAGE_BYTES) this.#page = new Uint8Array(PAGE_BYTES);
     return page.subarray(0, pages * PAGE_BYTES);
   }
 
