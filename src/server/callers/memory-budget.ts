@@ -242,10 +242,12 @@ export class MemoryBudget {
       sum(stalled, clientBytesOf) - this.max * STALLED_SHARE,
     );
     this.#evict(overdue, clientBytesOf, this.clientBytes, excessBytes, 'another client has waited for the memory');
-    const callsOf = (holder: Holder): number => unadmittedOf(holder) + pendingOf(holder);
-    const callBytes = sum(uses.keys(), callsOf);
-    if (callBytes > this.max * BUDGET_OVERSHOOT)
-      this.#evict(stalled, callsOf, callBytes, callBytes - this.max * EVICTION_TARGET_SHARE, 'memory is exhausted');
+    // Apart, so that a connection which waits for the server is not closed for what others have not read.
+    for (const bytesOf of [unadmittedOf, pendingOf]) {
+      const bytes = sum(uses.keys(), bytesOf);
+      if (bytes > this.max * BUDGET_OVERSHOOT)
+        this.#evict(stalled, bytesOf, bytes, bytes - this.max * EVICTION_TARGET_SHARE, 'memory is exhausted');
+    }
   }
 
   /** The holders of a shared buffer are each charged a part of it. */

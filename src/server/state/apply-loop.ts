@@ -12,8 +12,6 @@ import type { Proposals } from '../raft/proposals.ts';
 import type { Prefetcher } from './prefetcher.ts';
 import { readEntry } from './read-entry.ts';
 
-/** Entries applied between two checks for a full write buffer. */
-const ENTRIES_PER_CHECK = 32;
 /** A large write gains nothing from a longer slice, because it sends no response until its end. */
 const LARGE_SLICE_MS = 3;
 /** Work units of a large write between two clock readings: a few tenths of a millisecond. */
@@ -224,14 +222,10 @@ export class ApplyLoop {
     const endMs = startMs + this.#time.sliceMs('apply', startMs);
     const before = this.#appliedIndex;
     this.#nowMs = startMs;
-    for (let done = 1; !this.#isStopped && (this.#large !== undefined || this.#hasReadyEntry()); done++) {
+    do {
       if (this.#large === undefined) this.#applyEntry(this.#entries.shift() as Entry);
-      const isLarge = this.#large !== undefined;
       if (this.#large !== undefined && (!this.#canContinue(isBlocked) || !this.#sliceLarge(this.#large))) break;
-      if (this.#nowMs >= endMs) break;
-      // One large write may fill the buffer by itself.
-      if ((isLarge || done % ENTRIES_PER_CHECK === 0) && isBlocked()) break;
-    }
+    } while (!this.#isStopped && this.#nowMs < endMs && this.#canContinue(isBlocked));
     this.#time.spent(startMs, this.#nowMs);
     if (this.#appliedIndex > before) {
       onApplied(this.#appliedIndex);

@@ -3,7 +3,7 @@ import type { SnapshotMetadata } from '#core/gen/raftpb.ts';
 /** Where Maintenance.Snapshot gets a consistent copy of the database from. */
 export interface SnapshotSource {
   /** Whether the open snapshots keep so many unflushed rows in memory that a further one should wait. */
-  readonly isFull: boolean;
+  readonly isFull?: boolean;
   /**
    * Opens a copy of everything applied at the time of the call. `pieceBytes` is the segment size: a power of two, so
    * that each event-loop iteration handles whole segments. The copy may be ahead of this member's WAL.

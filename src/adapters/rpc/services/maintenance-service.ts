@@ -80,7 +80,7 @@ export function registerMaintenance(
   const sendSnapshot = async (call: StreamCall): Promise<void> => {
     await authenticator.requireSnapshots(call.ctx);
     await slots.run(call.ctx, async () => {
-      while (snapshots.isFull && !call.ctx.cancelled && !jobs.isStopped) await jobs.pause();
+      while (snapshots.isFull === true && !call.ctx.cancelled && !jobs.isStopped) await jobs.pause();
       if (!call.ctx.cancelled) await streamSnapshot(call, snapshots, clock);
     });
   };
