@@ -115,6 +115,8 @@ class Trial {
   /** The members that have closed a connection of a load. */
   readonly #disconnecting = new Set<ClusterMember>();
   #peakBytes = 0;
+  /** The longest time for which this process, and so every client, has stood still. */
+  #stalledMs = 0;
   #isOver = false;
 
   constructor(
@@ -134,7 +136,10 @@ class Trial {
   async run({ loadMs, isTimed = true }: MemoryOptions): Promise<string> {
     const { members } = this.#cluster;
     const { random, note } = this.#round;
+    let sampledMs = performance.now();
     const sampling = setInterval(() => {
+      if (!this.#isOver) this.#stalledMs = Math.max(this.#stalledMs, performance.now() - sampledMs);
+      sampledMs = performance.now();
       this.#peakBytes = Math.max(this.#peakBytes, ...members.map(anonymousBytes));
     }, SAMPLE_MS);
     const noting = setInterval(() => members.map((member) => this.#noteUse(member)), NOTE_MS);
@@ -163,7 +168,7 @@ class Trial {
       clearInterval(noting);
       for (const connection of this.#connections) connection.close();
     }
-    const peak = `at most ${Math.round(this.#peakBytes / MIB)} MiB`;
+    const peak = `at most ${Math.round(this.#peakBytes / MIB)} MiB; the clients stood still for up to ${Math.round(this.#stalledMs)} ms`;
     const violations = [...this.#failures, ...(isTimed ? this.#violations : [])];
     if (violations.length > 0) throw new Error([...violations, peak].join('; '));
     return peak;
