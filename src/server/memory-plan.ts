@@ -68,6 +68,8 @@ export interface MemoryPlan {
   readonly writeBufferBytes: number;
   /** While snapshots pin more of the write buffer than this, a client's next snapshot waits. */
   readonly snapshotPinBytes: number;
+  /** Applied entries that the backup keeps for its next upload. Beyond that, it reads the WAL. */
+  readonly backupBufferBytes: number;
   /** Flushed entries that stay in memory for followers that lag. */
   readonly retainedLogBytes: number;
   /** Entries that a leader has sent to one follower, and that the follower has not acknowledged. */
@@ -120,6 +122,7 @@ export function planMemory({ availableBytes, cpus, readerThreads, hasBackup = fa
     hasStorageThread,
     writeBufferBytes,
     snapshotPinBytes: share(writeBufferBytes, 1 / 4),
+    backupBufferBytes: share(workingBytes, 1 / 64, 32),
     retainedLogBytes,
     inflightBytes: share(workingBytes, 1 / 32, 32),
     pendingWritesBytes,

@@ -23,6 +23,8 @@ export interface BackedUpMember {
   readonly isLeading: boolean;
   /** The commit index if Raft has elected this member, even if it cannot apply anything; otherwise undefined. */
   readonly leaderCommitIndex?: number | undefined;
+  /** See MemoryPlan.backupBufferBytes. */
+  readonly bufferBytesMax?: number;
   applied(): AppliedPoint;
   /** Resolves once every entry that the cluster had committed before the call is applied here. */
   catchUp(): Promise<void>;

@@ -4,11 +4,10 @@
  */
 import { createHash } from 'node:crypto';
 import { EntryType, type Entry } from '#core/gen/raftpb.ts';
+import { AMPLE_MEMORY } from '#server/memory-plan.ts';
 import { BatchWriter } from './batches.ts';
 import type { Mark } from './names.ts';
 
-/** Beyond this size the buffer is dropped, and the writer falls back to the WAL. */
-const BYTES_MAX = 32 * 1024 * 1024;
 const MARK_DIGITS = 16;
 
 export class RecentEntries {
@@ -17,6 +16,12 @@ export class RecentEntries {
   /** The index before the first buffered entry. */
   #after = 0;
   #lastRequest: Entry | undefined;
+  readonly #bytesMax: number;
+
+  /** Beyond `bytesMax` the buffer is dropped, and the writer falls back to the WAL. */
+  constructor(bytesMax = AMPLE_MEMORY.backupBufferBytes) {
+    this.#bytesMax = bytesMax;
+  }
 
   /** Called for each entry when it is applied. */
   applied(entry: Entry): void {
@@ -26,7 +31,7 @@ export class RecentEntries {
     // A former leader may skip entries by installing a snapshot.
     if (entry.index !== (this.#batches.lastIndex || this.#after) + 1) return this.pause();
     this.#batches.add(entry);
-    if (this.#batches.bytes > BYTES_MAX) this.#batches = undefined;
+    if (this.#batches.bytes > this.#bytesMax) this.#batches = undefined;
   }
 
   /** undefined if no request has been applied since the process started. */

@@ -68,7 +68,7 @@ const FINISH_RETRY_MS = 200;
 
 export class BackupWriter {
   readonly #deps: BackupWriterDeps;
-  readonly #recent = new RecentEntries();
+  readonly #recent: RecentEntries;
   readonly #stopping = new AbortController();
   readonly #lag = new BackupLag();
   readonly #finder: PositionFinder;
@@ -98,6 +98,7 @@ export class BackupWriter {
   constructor(deps: BackupWriterDeps) {
     const { clock, logger, settings, randomTag = () => randomBytes(2).toString('hex') } = deps;
     this.#deps = deps;
+    this.#recent = new RecentEntries(deps.member.bufferBytesMax);
     this.#finder = new PositionFinder({ ...deps, randomTag, stopping: this.#stopping.signal });
     const attempts = new Attempts({
       clock,

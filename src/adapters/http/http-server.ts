@@ -252,15 +252,20 @@ class NodeRequest implements HttpRequest {
     const { socket } = this.#message;
     const before = socket.bytesRead;
     let bytes = 0;
-    for await (const chunk of this.#message.iterator({ destroyOnReturn: false })) {
-      bytes += (chunk as Uint8Array).length;
-      if (socket.bytesRead - before > CHUNKING_OVERHEAD_BYTES + CHUNKING_FACTOR * bytes) {
-        const reason = 'the body comes in chunks that are too small';
-        this.#refusals.record('flood', { remote: remoteOf(socket), reason });
-        socket.destroy();
-        throw new Error(reason);
+    try {
+      for await (const chunk of this.#message.iterator({ destroyOnReturn: false })) {
+        bytes += (chunk as Uint8Array).length;
+        if (socket.bytesRead - before > CHUNKING_OVERHEAD_BYTES + CHUNKING_FACTOR * bytes) {
+          const reason = 'the body comes in chunks that are too small';
+          this.#refusals.record('flood', { remote: remoteOf(socket), reason });
+          socket.destroy();
+          throw new Error(reason);
+        }
+        yield chunk as Uint8Array;
       }
-      yield chunk as Uint8Array;
+    } finally {
+      // Discard the rest. A paused socket would keep its buffers, and miss that the client has left.
+      this.#message.resume();
     }
   }
 }

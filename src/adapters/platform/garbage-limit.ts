@@ -4,6 +4,7 @@
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
 import type { Clock } from '#core/ports/clock.ts';
 import type { MemoryPlan } from '#server/memory-plan.ts';
 import { anonymousMemoryBytes } from './memory-limit.ts';
@@ -13,6 +14,9 @@ const CROWDED_SHARE = 2 / 3;
 /** The checks assume that a member allocates no faster than this. */
 const BYTES_PER_MS = 500_000;
 const POLL_MS_MAX = 1000;
+/** A worker thread's garbage, as a share of the main thread's. It counts towards the thread's own entry in the plan. */
+const THREAD_SHARE = 1 / 8;
+const THREAD_LIMIT = 'quorate-thread-garbage-bytes';
 
 export interface Heap {
   /** Objects and buffers, live or not. */
@@ -28,25 +32,56 @@ export interface GarbageLimit {
   readonly close: () => void;
 }
 
+/** Also limits the worker threads that start afterwards. */
 export function limitGarbage(clock: Clock, { totalBytes, consumers }: MemoryPlan, heap: Heap = v8Heap()): GarbageLimit {
+  setEnvironmentData(THREAD_LIMIT, consumers.garbage * THREAD_SHARE);
   // The other half may accrue between two checks.
   const growthBytesMax = consumers.garbage / 2;
-  const pollMs = Math.min(growthBytesMax / BYTES_PER_MS, POLL_MS_MAX);
+  const check = growthCheck(heap, growthBytesMax, () => heap.processBytes() > totalBytes * CROWDED_SHARE);
+  const stop = poll(clock, growthBytesMax, check);
+  return {
+    check,
+    close: () => {
+      stop();
+      setEnvironmentData(THREAD_LIMIT, undefined);
+    },
+  };
+}
+
+/**
+ * For a worker thread, in which V8 would leave 64 MB of buffers. Its heap is small, and an idle thread cannot react when
+ * memory becomes short, so it always collects. Call the result when work begins, and what that returns when it ends.
+ */
+export function limitThreadGarbage(clock: Clock, heap: Heap = v8Heap()): (() => () => void) | undefined {
+  const growthBytesMax = getEnvironmentData(THREAD_LIMIT) as number | undefined;
+  if (growthBytesMax === undefined) return undefined;
+  const check = growthCheck(heap, growthBytesMax, () => true);
+  return () => {
+    check();
+    return poll(clock, growthBytesMax, check);
+  };
+}
+
+function growthCheck(heap: Heap, growthBytesMax: number, isNeeded: () => boolean): () => void {
   let lowestBytes = Infinity;
-  const check = (): void => {
+  return () => {
     const usedBytes = heap.usedBytes();
     lowestBytes = Math.min(lowestBytes, usedBytes);
-    if (usedBytes - lowestBytes > growthBytesMax && heap.processBytes() > totalBytes * CROWDED_SHARE) {
-      heap.collect();
-      lowestBytes = heap.usedBytes();
-    }
+    if (usedBytes - lowestBytes <= growthBytesMax || !isNeeded()) return;
+    heap.collect();
+    lowestBytes = heap.usedBytes();
   };
-  const poll = (): void => {
+}
+
+/** Returns the function that ends the polling. */
+function poll(clock: Clock, growthBytesMax: number, check: () => void): () => void {
+  const pollMs = Math.min(growthBytesMax / BYTES_PER_MS, POLL_MS_MAX);
+  const again = (): void => {
     check();
-    cancel = clock.after(pollMs, poll);
+    cancel = clock.after(pollMs, again);
   };
-  let cancel = clock.after(pollMs, poll);
-  return { check, close: () => cancel() };
+  let cancel = clock.after(pollMs, again);
+  return () => cancel();
 }
 
 function v8Heap(): Heap {
@@ -62,9 +97,9 @@ function v8Heap(): Heap {
 }
 
 function exposeCollector(): () => void {
+  // The flag stays set, because another thread may be between these two lines.
   setFlagsFromString('--expose-gc');
   const gc = runInNewContext('gc') as (options?: { type: 'minor' }) => void;
-  setFlagsFromString('--no-expose-gc');
   return () => {
     gc();
     // Another thread frees the buffers, and the next collection waits for it.

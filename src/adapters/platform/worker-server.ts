@@ -1,6 +1,8 @@
 /** A worker thread's end of worker-protocol.ts. */
 import { parentPort, type Transferable } from 'node:worker_threads';
 import { assert, must } from '#core/base/assert.ts';
+import { limitThreadGarbage } from './garbage-limit.ts';
+import { NodeClock } from './node-clock.ts';
 import { READY, decodeError, encodeError, type FromWorker, type ToWorker, type WorkerApi } from './worker-protocol.ts';
 
 export interface ServedCall<Api extends WorkerApi> {
@@ -21,6 +23,7 @@ export function serveCalls<Api extends WorkerApi>(
   const port = must(parentPort ?? undefined, 'port of a worker thread');
   const post = (message: FromWorker<Api>, transfer: Transferable[] = []): void => port.postMessage(message, transfer);
   const running = new Map<number, { readonly call: ServedCall<Api>; readonly abort: AbortController }>();
+  const watchGarbage = limitThreadGarbage(new NodeClock());
 
   const serve = async (id: number, request: Api['request']): Promise<void> => {
     assert(!running.has(id), 'a call ID is used twice');
@@ -30,12 +33,14 @@ export function serveCalls<Api extends WorkerApi>(
       report: (progress) => post({ id, progress }, transferOf(progress)),
     };
     running.set(id, { call, abort });
+    const endWatch = watchGarbage?.();
     try {
       const result = await handle(request, call);
       post({ id, result }, transferOf(result));
     } catch (error) {
       post({ id, error: encodeError(error) });
     } finally {
+      endWatch?.();
       running.delete(id);
     }
   };

@@ -11,11 +11,16 @@ interface Deps {
 }
 
 /** Adapts a member to the interface that the backup writer uses. */
-export function backedUpMember({ state, core, snapshots }: Deps, consensus: Consensus): BackedUpMember {
+export function backedUpMember(
+  { state, core, snapshots }: Deps,
+  consensus: Consensus,
+  bufferBytesMax: number,
+): BackedUpMember {
   const { node, applyLoop: loop, logBarrier } = consensus;
   const { log, store } = state;
   return {
     clusterId: state.clusterId,
+    bufferBytesMax,
     get writerId() {
       return state.cluster.members().length > 1 ? state.memberId : undefined;
     },

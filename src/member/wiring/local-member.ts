@@ -41,7 +41,7 @@ import { makeEntryHandler } from './entry-handler.ts';
 import { FollowedVersion } from './followed-version.ts';
 import { makeIntegrity } from './integrity.ts';
 import type { MemberDeps } from './member-deps.ts';
-import type { MemberState, StateDeps } from '../bootstrap/member-state.ts';
+import { memoryOf, type MemberState, type StateDeps } from '../bootstrap/member-state.ts';
 import { openMemberState } from '../bootstrap/start.ts';
 import { makePeerExchange, type PeerExchange } from './peer-exchange.ts';
 import { publish } from './publish.ts';
@@ -106,7 +106,7 @@ export class LocalMember {
     this.#consensus = consensus;
     this.#services = services;
     this.#database = database;
-    this.backup = deps.backup?.(backedUpMember(this, consensus));
+    this.backup = deps.backup?.(backedUpMember(this, consensus, memoryOf(deps.platform).backupBufferBytes));
     this.#ownComponents();
     version.changed();
   }

@@ -393,6 +393,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
     this.#isEnding = true;
     this.#outbound?.clear();
     if (this.#uploadBytes > 0) this.#owner.uploads.end(this);
+    this.#owner.uploads.forget(this);
     this.#owner.memoryChanged(-this.#reportedBytes);
     this.#reportedBytes = 0;
     this.#setPending(0);

@@ -48,6 +48,11 @@ export class Uploads {
     stream.setUploadBytes(0);
   }
 
+  /** Call when the stream has ended. */
+  forget(stream: Uploader): void {
+    if (this.#lastWait?.stream === stream) this.#lastWait = undefined;
+  }
+
   #reserve(stream: Uploader, bytes: number): void {
     this.#reserved.set(stream, bytes);
     this.#gate.uploadChanged(bytes);
@@ -60,7 +65,7 @@ export class Uploads {
    */
   #waitMs(nowMs: number): number {
     const last = this.#lastWait;
-    return last === undefined || last.stream.isOver || nowMs - last.endMs >= WAIT_MS ? WAIT_MS : last.leftMs;
+    return last === undefined || nowMs - last.endMs >= WAIT_MS ? WAIT_MS : last.leftMs;
   }
 
   #wait(stream: Uploader, bytes: number): void {
@@ -70,7 +75,7 @@ export class Uploads {
     const waitMs = this.#waitMs(beganMs);
     const done = (isAdmitted: boolean): void => {
       const endMs = this.#gate.nowMs;
-      this.#lastWait = { stream, endMs, leftMs: waitMs - (endMs - beganMs) };
+      this.#lastWait = stream.isOver ? undefined : { stream, endMs, leftMs: waitMs - (endMs - beganMs) };
       if (isAdmitted) this.#reserve(stream, bytes);
       else if (!stream.isOver) {
         this.#readUntilMs = endMs + WAIT_MS;

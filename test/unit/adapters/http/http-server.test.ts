@@ -30,6 +30,17 @@ async function serve(
 }
 
 describe('HttpServer', () => {
+  it('discards the rest of a refused body, and so notices that its client has left', async () => {
+    const { url, server } = await serve(async ({ body }) => {
+      for await (const _ of body) break;
+      return text(429, 'refused');
+    });
+    const socket = net.connect(Number(new URL(url).port), '127.0.0.1');
+    socket.write(`POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n${'x'.repeat(1e6)}`);
+    expect(Buffer.concat(await socket.toArray()).toString()).toContain('refused');
+    await expect.poll(() => server.connections).toBe(0);
+  });
+
   it('reports progress within a long part, and sends the part as one chunk', async () => {
     const long = 'ü'.repeat(20_000);
     async function* body(): AsyncGenerator<string> {

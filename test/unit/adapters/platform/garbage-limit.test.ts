@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
-import { limitGarbage } from '#adapters/platform/garbage-limit.ts';
+import { expect, onTestFinished, test } from 'vitest';
+import { limitGarbage, limitThreadGarbage } from '#adapters/platform/garbage-limit.ts';
 import { planMemory } from '#server/memory-plan.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
@@ -14,7 +14,9 @@ function rig(liveMib: number) {
     state.garbageBytes = 0;
     state.collections++;
   };
-  const { close: stop } = limitGarbage(clock, plan, { usedBytes, processBytes: usedBytes, collect });
+  const heap = { usedBytes, processBytes: usedBytes, collect };
+  const { close: stop } = limitGarbage(clock, plan, heap);
+  onTestFinished(stop);
   clock.advance(1000);
   const allocate = (mib: number): void => {
     for (let i = 0; i < 4 * mib; i++) {
@@ -23,7 +25,7 @@ function rig(liveMib: number) {
       clock.advance(1);
     }
   };
-  return { clock, plan, state, stop, allocate };
+  return { clock, heap, plan, state, stop, allocate };
 }
 
 test('garbage stays within its share when the memory is nearly used up', () => {
@@ -31,6 +33,16 @@ test('garbage stays within its share when the memory is nearly used up', () => {
   allocate(1000);
   expect(state.peakBytes).toBeLessThanOrEqual(plan.consumers.garbage);
   expect(state.collections).toBeLessThan(32);
+});
+
+test("a worker thread's garbage stays small however ample the memory is, but only in a member's process", () => {
+  const { clock, heap, state, stop, allocate } = rig(10);
+  const end = limitThreadGarbage(clock, heap)!();
+  allocate(200);
+  expect(state.peakBytes).toBeLessThanOrEqual(16 * MIB);
+  end();
+  stop();
+  expect([clock.hasTimers, limitThreadGarbage(clock, heap)]).toEqual([false, undefined]);
 });
 
 test.each([
