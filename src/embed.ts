@@ -140,7 +140,11 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   const { lookup } = names;
   const tls = await secureEndpoints(config, { clock, logger, lookup });
   const { held, refusals } = clientLimits(clock, logger, registry, memory);
-  if (deps.ownsProcess === true) held.onTurnover = scope.own(limitGarbage(clock, memory)).check;
+  if (deps.ownsProcess === true) {
+    const garbage = scope.own(limitGarbage(clock, memory));
+    held.onTurnover = garbage.check;
+    garbage.onUse = (share) => held.noteProcessUse(share);
+  }
   const limits = { refusals, pool: held.pool };
   const listeners = scope.own(await Listeners.bind(config, tls.client, logger.child('listener'), limits));
   const transport = await transportClass(deps.transport ?? 'h2');

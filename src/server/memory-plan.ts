@@ -14,7 +14,7 @@ const MIB = 1024 ** 2;
 /** Node, the heap of an idle member, the scrub, and the caches of fixed size. */
 const RUNTIME_BYTES = 64 * MIB;
 /** The backup's thread, and the entries and parts that it uploads. */
-const BACKUP_BYTES = 32 * MIB;
+const BACKUP_BYTES = 40 * MIB;
 const READER_THREAD_BYTES = 40 * MIB;
 const STORAGE_THREAD_BYTES = 16 * MIB;
 /** Each such step of memory after the first allows a reader thread. The second also allows the storage thread. */

@@ -9,8 +9,8 @@ import type { Clock } from '#core/ports/clock.ts';
 import type { MemoryPlan } from '#server/memory-plan.ts';
 import { anonymousMemoryBytes } from './memory-limit.ts';
 
-/** Below this share of the memory, V8 alone decides. */
-const CROWDED_SHARE = 2 / 3;
+/** Below this share of the memory, V8 alone decides. It is low, because malloc rarely returns what small buffers have taken. */
+const CROWDED_SHARE = 1 / 2;
 /** The checks assume that a member allocates no faster than this. */
 const BYTES_PER_MS = 500_000;
 const POLL_MS_MAX = 1000;
@@ -27,6 +27,8 @@ export interface Heap {
 }
 
 export interface GarbageLimit {
+  /** Receives the share of the memory that the process uses, at each poll. */
+  onUse?: (share: number) => void;
   /** An extra check, for an event-loop iteration that allocates much. */
   readonly check: () => void;
   readonly close: () => void;
@@ -38,14 +40,18 @@ export function limitGarbage(clock: Clock, { totalBytes, consumers }: MemoryPlan
   // The other half may accrue between two checks.
   const growthBytesMax = consumers.garbage / 2;
   const check = growthCheck(heap, growthBytesMax, () => heap.processBytes() > totalBytes * CROWDED_SHARE);
-  const stop = poll(clock, growthBytesMax, check);
-  return {
+  const stop = poll(clock, growthBytesMax, () => {
+    check();
+    limit.onUse?.(heap.processBytes() / totalBytes);
+  });
+  const limit: GarbageLimit = {
     check,
     close: () => {
       stop();
       setEnvironmentData(THREAD_LIMIT, undefined);
     },
   };
+  return limit;
 }
 
 /**

@@ -6,7 +6,7 @@
 /** The budget's use may reach this multiple of its limit before stalled connections are closed at once. */
 export const BUDGET_OVERSHOOT = 2;
 /** Connections and watches may shrink the budget to this share of its full size. */
-const BUDGET_SHARE_MIN = 1 / 4;
+export const BUDGET_SHARE_MIN = 1 / 4;
 /** What a connection's buffers may hold once it writes large chunks: see SocketCapacity. */
 const LARGE_WRITER_BYTES = 1024 ** 2;
 /** The share of the pool for such buffers. */

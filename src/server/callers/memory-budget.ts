@@ -11,7 +11,7 @@
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import { AMPLE_MEMORY } from '../memory-plan.ts';
-import { BUDGET_OVERSHOOT, ClientPool } from './client-pool.ts';
+import { BUDGET_OVERSHOOT, BUDGET_SHARE_MIN, ClientPool } from './client-pool.ts';
 import { Refusals } from './refusals.ts';
 import { RequestGate } from './request-gate.ts';
 import { SharedBuffers } from './shared-buffers.ts';
@@ -57,6 +57,9 @@ const STALLED_SHARE = 0.5;
 const CANDIDATES_SHARE_MIN = 0.125;
 /** Holders of less than the average divided by this are never evicted. */
 const SMALL_HOLDER_DIVISOR = 4;
+/** The limit shrinks while the process uses between these shares of its memory. */
+const PRESSURE_FROM = 0.7;
+const PRESSURE_TO = 0.85;
 const TURNOVER_BYTES = 1024 ** 2;
 const RESPONSE_TOO_LARGE =
   "etcdserver: the response does not fit into the member's memory: read the range in pages, or raise the memory limit";
@@ -102,6 +105,8 @@ export class MemoryBudget {
   /** The holders' waitingBytes at the last check. */
   #waitingBytes = 0;
   #turnoverBytes = 0;
+  /** From 0 to 1. */
+  #pressure = 0;
   #isPolling = false;
 
   /** `poolBytes` is the memory plan's entry for clients. */
@@ -114,7 +119,7 @@ export class MemoryBudget {
   }
 
   get max(): number {
-    return this.pool.budgetBytes;
+    return this.pool.budgetBytes * (1 - this.#pressure * (1 - BUDGET_SHARE_MIN));
   }
 
   get ceilingBytes(): number {
@@ -214,6 +219,12 @@ export class MemoryBudget {
     this.onTurnover?.();
   }
 
+  /** The plan cannot count the allocator's fragmentation, or what snapshots pin. Clients wait sooner to make up for them. */
+  noteProcessUse(share: number): void {
+    this.#pressure = Math.min(Math.max((share - PRESSURE_FROM) / (PRESSURE_TO - PRESSURE_FROM), 0), 1);
+    this.#watch();
+  }
+
   #watch(): void {
     if (this.isFull && !this.#isPolling) this.#schedulePoll();
   }
@@ -245,7 +256,7 @@ export class MemoryBudget {
     // Apart, so that a connection which waits for the server is not closed for what others have not read.
     for (const bytesOf of [unadmittedOf, pendingOf]) {
       const bytes = sum(uses.keys(), bytesOf);
-      if (bytes > this.max * BUDGET_OVERSHOOT)
+      if (bytes > this.pool.budgetBytes * BUDGET_OVERSHOOT)
         this.#evict(stalled, bytesOf, bytes, bytes - this.max * EVICTION_TARGET_SHARE, 'memory is exhausted');
     }
   }

@@ -43,7 +43,10 @@ export class HpackDecoder {
     const tableVersion = this.#table.version;
     const headers = this.#decodeBlock(buf, start, end);
     if (this.#table.version === tableVersion) {
-      this.#cache[slot] = { block: Buffer.from(buf.subarray(start, end)), tableVersion, headers };
+      // A pooled buffer would keep its entire slab.
+      const block = Buffer.allocUnsafeSlow(length);
+      buf.copy(block, 0, start, end);
+      this.#cache[slot] = { block, tableVersion, headers };
     }
     return headers;
   }
@@ -70,6 +73,8 @@ export class HpackDecoder {
       // Decode the rest to keep the dynamic table in sync with the client's, but discard the fields.
       if (listBytes > HEADER_LIST_BYTES_MAX) fields.length = 0;
     }
+    // An idle connection must not keep its last receive buffer.
+    this.#buf = this.#scratch;
     return new RequestHeaders(fields, listBytes > HEADER_LIST_BYTES_MAX, listBytes);
   }
 

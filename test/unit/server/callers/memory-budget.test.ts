@@ -111,6 +111,16 @@ describe('MemoryBudget', () => {
     expect(held.isFull).toBe(false);
   });
 
+  it('shrinks while the process nears its memory limit, and closes no connection for that', () => {
+    const { held, clock, open } = rig(1_000_000);
+    const paused = open(900_000);
+    held.noteProcessUse(0.95);
+    clock.advance(10_000);
+    expect([held.max, held.isFull, paused.isEvicted]).toEqual([250_000, true, false]);
+    held.noteProcessUse(0.6);
+    expect(held.max).toBe(1_000_000);
+  });
+
   it('keeps idle connections while a client waits for an active reader', () => {
     const { clock, open, waiting } = rig(1_000_000);
     const reader = open(1_200_000);
