@@ -81,6 +81,8 @@ interface Progress {
    * the server is not blamed on the holder.
    */
   blockingMs: number;
+  /** At the last check, the client had too little to read or send to show progress. */
+  hadLittle?: boolean;
 }
 
 export class MemoryBudget {
@@ -242,11 +244,11 @@ export class MemoryBudget {
   }
 
   #poll(): void {
-    const { stalled, overdue } = this.#findStalled();
     const uses = new Map(Array.from(this.#holders.keys(), (holder) => [holder, this.#useOf(holder)]));
     const partOf = (part: keyof Use) => (holder: Holder) => uses.get(holder)?.[part] ?? 0;
     const [unadmittedOf, admittedOf, pendingOf] = [partOf('unadmitted'), partOf('admitted'), partOf('pending')];
     const clientBytesOf = (holder: Holder): number => unadmittedOf(holder) + admittedOf(holder);
+    const { stalled, overdue } = this.#findStalled(clientBytesOf);
     this.#waitingBytes = sum(uses.keys(), partOf('waiting'));
     const excessBytes = Math.min(
       this.clientBytes - this.max * EVICTION_TARGET_SHARE,
@@ -276,7 +278,7 @@ export class MemoryBudget {
    * Updates each holder's progress. Returns those that made none since the last check, and those of them that have
    * blocked others for WAIT_MS and still do.
    */
-  #findStalled(): { stalled: Holder[]; overdue: Holder[] } {
+  #findStalled(clientBytesOf: (holder: Holder) => number): { stalled: Holder[]; overdue: Holder[] } {
     // A refused client counts too. Otherwise stalled uploads could keep their reservations for good.
     const waiting = new Set([...this.waitingConnections(), ...this.requests.refusedConnections()]);
     const stalled: Holder[] = [];
@@ -284,6 +286,10 @@ export class MemoryBudget {
     for (const [holder, progress] of this.#holders) {
       const movedBytes = holder.releasedBytes - (progress.releasedBytes ?? -Infinity);
       progress.releasedBytes = holder.releasedBytes;
+      // The time that a client has waited for its response does not count against it.
+      const hasLittle = clientBytesOf(holder) < MOVED_BYTES_MIN;
+      if (progress.hadLittle === true && !hasLittle) progress.blockingMs = 0;
+      progress.hadLittle = hasLittle;
       if (holder.heldBytes === 0 || movedBytes >= MOVED_BYTES_MIN) {
         progress.blockingMs = 0;
         continue;

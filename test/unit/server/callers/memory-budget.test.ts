@@ -111,6 +111,19 @@ describe('MemoryBudget', () => {
     expect(held.isFull).toBe(false);
   });
 
+  it('gives a client its full time for a response, however long it has waited for it', () => {
+    const { held, clock, open, waiting } = rig(1_000_000);
+    const reader = open(2000);
+    held.otherChanged(1_400_000);
+    waiting.push('another');
+    clock.advance(10_000);
+    reader.take(1_400_000);
+    clock.advance(1750);
+    expect(reader.isEvicted).toBe(false);
+    clock.advance(250);
+    expect(reader.isEvicted).toBe(true);
+  });
+
   it('shrinks while the process nears its memory limit, and closes no connection for that', () => {
     const { held, clock, open } = rig(1_000_000);
     const paused = open(900_000);
