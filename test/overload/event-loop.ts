@@ -74,8 +74,8 @@ export class EventLoop implements Clock {
 
   async until<T>(work: Promise<T>): Promise<T> {
     const state = { isDone: false };
-    const done = (): void => void (state.isDone = true);
-    work.then(done, done);
+    const end = (): void => void (state.isDone = true);
+    work.then(end, end);
     while (!state.isDone) await this.#iterate(this.nowMs + 1);
     return work;
   }

@@ -4,6 +4,7 @@ import {
   costlyWrites,
   everyTask,
   type Figures,
+  largeLists,
   manyCalls,
   pause,
   slowCommits,
@@ -75,6 +76,13 @@ test.each(['range', 'key'] as const)('slow readers of a %s are served in turn, a
   // The budget holds 17 responses, and a client reads one in 4 s.
   expect(figures.goodput).toBeGreaterThan(4);
   expect(figures).toMatchObject({ errors: [], slowFor: 'slow-client' });
+});
+
+test('LISTs of large values stay well within the memory plan', async () => {
+  const figures = await largeLists();
+  expectBounds(figures, 100);
+  expect(figures.goodput).toBeGreaterThan(10);
+  expect(figures.peakShare).toBeLessThan(0.6);
 });
 
 test('calls beyond the ceiling are refused, and their connections stay open', async () => {

@@ -108,6 +108,15 @@ export async function slowReaders(of: 'range' | 'key' = 'range'): Promise<Figure
   );
 }
 
+export async function largeLists(): Promise<Figures> {
+  const rig = await filledMember(256, 8, 1e6);
+  return measure(
+    rig,
+    1000,
+    times(50, () => new Load(rig, lists('pod')).inFlight(2)),
+  );
+}
+
 /** Thousands of small calls from busy clients, which end each request late. */
 export async function manyCalls(): Promise<Figures> {
   const rig = await filledMember(256, 1, 50_000);

@@ -25,6 +25,8 @@ export interface WorkerRead<T> {
 
 /** Limit on concurrent reads, each of which pins a state of the database. */
 const RUNNING_MAX = 16;
+/** One read may run for each such part of the pool. It holds a few large values and its state before the budget stops it. */
+const POOL_BYTES_PER_READ = 24 * 1024 ** 2;
 /**
  * Limit on the memory of waiting reads, as a share of the budget. Their streams count towards the budget, so a longer
  * queue could fill it and block itself.
@@ -62,7 +64,8 @@ export class LargeReads {
     this.#jobs = jobs;
     this.#budget = budget;
     const nowMs = (): number => clock.monotonicMs();
-    const options = { slots: RUNNING_MAX, waitingBytesMax: budget.max * WAITING_SHARE, nowMs };
+    const slots = Math.min(Math.ceil(budget.pool.freeBytes / POOL_BYTES_PER_READ), RUNNING_MAX);
+    const options = { slots, waitingBytesMax: budget.max * WAITING_SHARE, nowMs };
     this.#slots = new FairSemaphore(options);
     this.#briefSlots = new FairSemaphore(options);
     this.#retrySlot = new FairSemaphore({ ...options, slots: 1 });

@@ -9,7 +9,7 @@ import { eventsOf, World } from '../../core/watch/world.ts';
 test('catch-up slices grow with the other work of an iteration, up to a limit', () => {
   const due: (() => void)[] = [];
   const clock = Object.assign(new FakeClock(), { soon: (run: () => void) => void due.push(run) });
-  const hub = { checkMemory: () => false, behind: true, catchUp: vi.fn(() => true) };
+  const hub = { checkMemory: () => false, behind: true, catchUp: vi.fn<(units: number) => boolean>(() => true) };
   new WatchDriver(clock, new TimeBudget(), new SeededRandom(1), 60_000).start(hub as unknown as WatchHub);
   for (const othersMs of [0, 4, 100, 0]) {
     clock.advance(othersMs);
