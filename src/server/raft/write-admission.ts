@@ -151,11 +151,13 @@ export class WriteAdmission {
 
   #hasMemoryFor(client: Caller | undefined): boolean {
     const { proposals, forwardedBytes } = this.#deps;
-    const bytes = proposals.bytes + proposals.size * CALL_BYTES + (forwardedBytes?.() ?? 0);
+    const localBytes = proposals.bytes + proposals.size * CALL_BYTES;
+    const bytes = localBytes + (forwardedBytes?.() ?? 0);
     if (bytes < this.#pendingBytesMax) return true;
     if (client === undefined) return bytes < URGENT_WRITES_FACTOR * this.#pendingBytesMax;
     const ownBytes = this.#queue.bytesOf(client.connection) + (client.heldBytes ?? 0);
-    return bytes + 2 * ownBytes < (1 + RESERVE_SHARE) * this.#pendingBytesMax;
+    // The peers' proposals do not spare the reserve, so they must not lock out a single small write.
+    return (ownBytes < CALL_BYTES ? localBytes : bytes) + 2 * ownBytes < (1 + RESERVE_SHARE) * this.#pendingBytesMax;
   }
 
   #deadlineOf({ deadlineMs = Infinity }: Caller, startMs: number): number {
