@@ -6,8 +6,8 @@ import {
   whySlow,
   type WaitReason,
 } from '#core/base/request-waits.ts';
-import { known, type ClusterFacts, type Scrape } from './facts.ts';
-import { about, notApplicable, note, ok, type Finding, type Findings } from './finding.ts';
+import type { ClusterFacts, Scrape } from './facts.ts';
+import { ADD_METRICS, eachScrape, notApplicable, note, ok, type Finding, type Findings } from './finding.ts';
 
 const REMEDIES: Readonly<Record<WaitReason, string>> = {
   disk: 'check its volume, its IOPS limit, and what else writes to it',
@@ -17,12 +17,15 @@ const REMEDIES: Readonly<Record<WaitReason, string>> = {
   'slow-client': 'have clients read large responses promptly, or in pages',
 };
 
-export function checkLatency({ members }: ClusterFacts): Findings {
-  const findings = members.flatMap((member) => {
-    const scrape = known(member.scrape);
-    return scrape?.metrics.has(RECENT_WAIT_METRIC) === true ? about(member, judge(scrape)) : [];
-  });
-  return findings.length > 0 ? findings : notApplicable('no member has reported what its requests wait for');
+export function checkLatency(facts: ClusterFacts): Findings {
+  const all = eachScrape(facts, (scrape) =>
+    scrape.metrics.has(RECENT_WAIT_METRIC)
+      ? judge(scrape)
+      : notApplicable('does not report what its requests wait for'),
+  );
+  // A script that skips the checks which need metrics keeps its exit status.
+  const findings = all.filter(({ next }) => next !== ADD_METRICS);
+  return findings.length > 0 ? findings : notApplicable('no metrics were read');
 }
 
 function judge({ metrics }: Scrape): Finding {

@@ -119,7 +119,7 @@ test('a healthy cluster has no problems, and every check reports ok', () => {
   );
 });
 
-test('a slow member gets a note with its main reason, and a member without the metric no finding', () => {
+test('a slow member gets a note with its main reason', () => {
   const wait = (reason: string): string => `quorate_request_recent_wait_seconds{reason="${reason}"}`;
   const { lines } = examine({
     a: { series: { [wait('disk')]: 0.06, [wait('peers')]: 0.09 } },
@@ -128,6 +128,7 @@ test('a slow member gets a note with its main reason, and a member without the m
   expect(lines.filter((line) => line.includes(' latency '))).toEqual([
     'note latency [a] recent requests waited 150 ms on average, mostly for the peers',
     'ok latency [b] recent requests waited less than 100 ms on average',
+    'not-applicable latency [c] does not report what its requests wait for',
   ]);
 });
 
