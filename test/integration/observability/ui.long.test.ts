@@ -105,7 +105,7 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a three-member cluster', () =>
     await expectText(page.locator('[data-tile=Leader] strong'), leader.name);
     await expectText(page.locator('.health'), '3 of 3 members answer');
 
-    const chart = page.getByRole('region', { name: 'Requests' });
+    const chart = page.getByRole('region', { name: 'Requests', exact: true });
     await chart.locator('canvas').waitFor();
     const before = await picture(chart);
     let isOver = false;
@@ -120,6 +120,7 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a three-member cluster', () =>
       await load;
     }
     await expectText(page.getByRole('region', { name: 'Disk latency' }).locator('.value').first(), /[mµ]s$/);
+    await expectText(page.getByRole('region', { name: 'Waiting requests' }).locator('.value').first(), /^[\d.]+$/);
   });
 
   test('lists keys by prefix, in pages, at one revision', async () => {
