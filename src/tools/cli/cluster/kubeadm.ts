@@ -14,7 +14,7 @@ import { findCluster } from '../../cluster/kubeadm/find-cluster.ts';
 import { isKubeadm, type KubeadmHost } from '../../cluster/kubeadm/host.ts';
 import type { ImageChoice } from '../../cluster/kubeadm/image-step.ts';
 import { IMAGE_FILE, RELEASE_IMAGE } from '../../cluster/kubeadm/images.ts';
-import { KubeadmConfig, patchAdvice } from '../../cluster/kubeadm/kubeadm-config.ts';
+import { isCopiedFlag, KubeadmConfig, patchAdvice } from '../../cluster/kubeadm/kubeadm-config.ts';
 import type { NodeContext } from '../../cluster/kubeadm/member.ts';
 import { preparationSteps } from '../../cluster/kubeadm/prepare.ts';
 import { findMember } from '../../cluster/leave.ts';
@@ -178,7 +178,7 @@ export async function clusterToJoin(
   });
 }
 
-/** After `configure`. Once no member differs, it copies the flags in `names` and the backup to kubeadm-config. */
+/** After `configure`. It copies the flags in `names` and the backup to kubeadm-config, once no member differs in them. */
 export async function recordSettings(
   context: Context & { readonly host: KubeadmHost },
   names: readonly string[],
@@ -199,7 +199,7 @@ export async function recordSettings(
     if (findMember(view, requireInstalled(context.host.layout)) === undefined)
       return outcome('waiting', `Cluster ${view.clusterId} does not list this member. Next: \`quorate join\`.`);
     const remaining = new Set([
-      ...differing.map(({ name }) => name),
+      ...differing.filter(({ settings }) => settings.some((name) => isCopiedFlag(name, names))).map(({ name }) => name),
       ...view.members.filter((each) => !runsQuorate(each)).map(labelOf),
     ]);
     if (remaining.size > 0) {

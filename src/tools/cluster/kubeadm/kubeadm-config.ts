@@ -130,7 +130,7 @@ export class KubeadmConfig {
   useSettings(names: readonly string[]): this {
     const manifest = this.#node.read();
     const { flags, variables } = manifest;
-    const isCopied = (name: string): boolean => isOwnOption(name) || names.includes(findOption(name)?.name ?? name);
+    const isCopied = (name: string): boolean => isCopiedFlag(name, names);
     const copied = Object.entries(flags).flatMap(([name, value]) =>
       isCopied(name) ? { name, value: escape(value) } : [],
     );
@@ -243,4 +243,9 @@ function adoptedFindings(node: NodeFiles, config: KubeadmConfig): Finding[] {
     findings.push(failure(`the pod does not mount ${dir}, so its backup ends with it`, 'run `quorate configure`'));
   else if (advice !== undefined) findings.push(note(advice));
   return findings.length > 0 ? findings : [ok("kubeadm-config has this node's image and quorate's flags")];
+}
+
+/** Whether useSettings(names) copies the flag. */
+export function isCopiedFlag(name: string, names: readonly string[]): boolean {
+  return isOwnOption(name) || names.includes(findOption(name)?.name ?? name);
 }
