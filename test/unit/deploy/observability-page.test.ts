@@ -13,7 +13,9 @@ function names(text: string, pattern: RegExp): string[] {
 }
 
 test("the page lists every metric that is not etcd's, and no other", () => {
-  const sources = globSync('src/{adapters,member,server}/**/*.ts', { cwd: REPO }).map(read).join('\n');
+  const sources = globSync(['src/{adapters,member,server}/**/*.ts', 'src/core/base/request-waits.ts'], { cwd: REPO })
+    .map(read)
+    .join('\n');
   // Also matches the start of a name that is built from parts, which this test could not check.
   const registered = names(sources, /['`]((?:quorate|nodejs)_\w*)(?:'|\$\{)/g);
   expect(registered).toContain('quorate_build_info');

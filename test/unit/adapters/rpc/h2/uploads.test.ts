@@ -27,7 +27,7 @@ test.each([
     clock.advance(10);
     expect(stream.bytes).toBe(MIB);
     uploads.end(stream);
-    stream.isOver = awaitsResponse;
+    if (awaitsResponse) uploads.forget(stream);
     return isPaused;
   });
   expect(seen).toEqual(pauses);
