@@ -137,7 +137,7 @@ serveCalls<ReaderApi>(
     } finally {
       runningReads--;
       view.close();
-      // They may be as large as the write buffer, and nothing forces this thread to collect its garbage.
+      // They may be as large as the write buffer, and an idle thread collects no garbage.
       if ('layers' in request) for (const buffer of buffersOf(request.layers)) buffer.transfer(0);
     }
   },

@@ -15,7 +15,7 @@ const RECENT_SLOW_SYNCS_MIN = 3;
 const SLOW_SECONDS_MIN = 1.2;
 const LOW_SPACE_BYTES = 1_000_000_000;
 const LOW_SPACE_SHARE = 0.2;
-const CHECK_VOLUME = 'check its volume, its IOPS limit, and what else writes to it';
+export const CHECK_VOLUME = 'check its volume, its IOPS limit, and what else writes to it';
 
 interface Syncs {
   readonly all: number;

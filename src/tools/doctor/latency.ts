@@ -6,11 +6,12 @@ import {
   whySlow,
   type WaitReason,
 } from '#core/base/request-waits.ts';
+import { CHECK_VOLUME } from './disk.ts';
 import type { ClusterFacts, Scrape } from './facts.ts';
 import { ADD_METRICS, eachScrape, notApplicable, note, ok, type Finding, type Findings } from './finding.ts';
 
 const REMEDIES: Readonly<Record<WaitReason, string>> = {
-  disk: 'check its volume, its IOPS limit, and what else writes to it',
+  disk: CHECK_VOLUME,
   peers: 'check the network between the members, and the disks and the load of the others',
   'main-thread': 'find the busiest writers with `quorate usage`, and check its CPU limit',
   memory: 'raise its memory limit, or send fewer large requests at once',
