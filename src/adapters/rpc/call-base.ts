@@ -104,10 +104,10 @@ export abstract class CallBase implements RpcContext {
     this.#noteCancelled();
   }
 
-  /** Ends a call whose client is gone, and runs the cancel callbacks. */
-  protected abandon(): void {
+  /** Ends a call whose stream is gone, and runs the cancel callbacks. */
+  protected abandon(sentCode?: Code): void {
     if (this.isOver) return;
-    const { code, message } = contextCanceled();
+    const { code, message } = sentCode === undefined ? contextCanceled() : { code: sentCode, message: '' };
     this.finish(code, message);
     this.#noteCancelled();
   }

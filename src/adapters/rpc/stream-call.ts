@@ -146,8 +146,8 @@ export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall
     }
   }
 
-  reset(): void {
-    this.abandon();
+  reset(sentCode?: Code): void {
+    this.abandon(sentCode);
   }
 
   drained(): void {

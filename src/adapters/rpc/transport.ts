@@ -9,7 +9,7 @@
  */
 
 import type { Limit } from '#server/callers/refusals.ts';
-import type { EtcdError } from '#core/base/etcd-error.ts';
+import type { Code, EtcdError } from '#core/base/etcd-error.ts';
 
 /** The remote end of a connection. */
 export interface Peer {
@@ -144,8 +144,8 @@ export interface TransportCall {
 export interface CallReceiver {
   message(message: Uint8Array): void;
   halfClosed(): void;
-  /** The client reset the stream, or the connection broke. No further events follow. */
-  reset(): void;
+  /** The client reset the stream, the connection broke, or the transport has sent a status. No further events follow. */
+  reset(sentCode?: Code): void;
   /** See DRAIN_MARK_BYTES. */
   drained(): void;
   /** Size of the request being processed, for the memory budget. */

@@ -51,8 +51,8 @@ export class UnaryCall extends CallBase implements CallReceiver {
     }
   }
 
-  reset(): void {
-    this.abandon();
+  reset(sentCode?: Code): void {
+    this.abandon(sentCode);
   }
 
   drained(): void {}

@@ -94,6 +94,18 @@ describe('a connection above the memory budget', () => {
     expect([held.isFull, held.total <= held.ceilingBytes, evictions()]).toEqual([true, true, 0]);
   });
 
+  it('has its refused calls counted under the code that it was sent', async () => {
+    const held = new MemoryBudget(new ManualClock(), BUDGET_BYTES, new Refusals());
+    const server = await startEchoServer((options) => new H2Transport(options), { held });
+    const client = await FrameClient.connect(server.port);
+    onTestFinished(async () => {
+      client.socket.destroy();
+      await server.stop(10);
+    });
+    client.send(Buffer.concat(Array.from({ length: 1000 }, (_, at) => headers(2 * at + 1))));
+    await waitFor(() => expect(server.registry.expose()).toMatch(/grpc_code="Unknown".* [1-9]\d*$/m), 2);
+  });
+
   it('ignores the requests of thousands of refused calls, and still takes an Unlock', async () => {
     const { held, calls, client, send } = await connect();
     const ids = Array.from({ length: 10_000 }, (_, at) => 2 * at + 1);

@@ -349,7 +349,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
     const receiver = this.#receiver;
     this.sendStatus(error.code, error.message);
     this.#receiver = undefined;
-    receiver?.reset();
+    receiver?.reset(error.code);
   }
 
   /** Sends WINDOW_UPDATE once half the window is used, unless the call has paused reading. */
