@@ -31,7 +31,7 @@ export function checkLatency(facts: ClusterFacts): Findings {
 
 function judge({ metrics }: Scrape): Finding {
   const slow = whySlow(metrics);
-  if (slow === undefined) return ok(`recent requests waited less than ${1000 * SLOW_WAIT_SECONDS} ms on average`);
+  if (slow === undefined) return ok(`reports no sustained waits of ${1000 * SLOW_WAIT_SECONDS} ms or more`);
   const { seconds, reason } = slow;
   return note(
     `recent requests waited ${Math.round(1000 * seconds)} ms on average, mostly for ${WAIT_REASONS[reason]}`,

@@ -127,7 +127,7 @@ test('a slow member gets a note with its main reason', () => {
   });
   expect(lines.filter((line) => line.includes(' latency '))).toEqual([
     'note latency [a] recent requests waited 150 ms on average, mostly for the peers',
-    'ok latency [b] recent requests waited less than 100 ms on average',
+    'ok latency [b] reports no sustained waits of 100 ms or more',
     'not-applicable latency [c] does not report what its requests wait for',
   ]);
 });
