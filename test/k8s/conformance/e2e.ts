@@ -1,12 +1,10 @@
 /** Runs Kubernetes' unmodified e2e.test. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { json } from 'node:stream/consumers';
+import { createInterface } from 'node:readline';
 import { run } from '../../kind/support/commands.ts';
 import type { Options } from './options.ts';
 import type { Outcome } from './results.ts';
@@ -62,27 +60,16 @@ export interface TestRun {
   /** Keeps the JUnit file apart from those of earlier runs. */
   readonly reportPrefix: string;
   readonly signal: AbortSignal;
-  /** May be called twice for a test. */
+  /** Called as each test ends. */
+  readonly onProgress: (hasPassed: boolean) => void;
+  /** Called after the last test. */
   readonly onResult: (name: string, outcome: Outcome) => void;
 }
 
 /** Appends to e2e.log. Rejects if the suite fails outside its tests. */
 export async function runTests(options: Options, testRun: TestRun): Promise<void> {
   const { names, signal, onResult } = testRun;
-  const progress = createServer((request, response) => {
-    const note = (body: unknown): void => {
-      const [, verdict, name = ''] = /^(PASSED|FAILED) (.*)/.exec((body as { msg: string }).msg) ?? [];
-      if (names.includes(name)) onResult(name, verdict === 'PASSED' ? 'passed' : 'failed');
-    };
-    // The final report repeats what is lost here.
-    void json(request)
-      .then(note)
-      .catch(() => {})
-      .finally(() => response.end());
-  });
-  await once(progress.listen(0, '127.0.0.1'), 'listening');
-  const url = `http://127.0.0.1:${(progress.address() as AddressInfo).port}`;
-  const specs = await withReport((path) => execute(options, testRun, path, url)).finally(() => progress.close());
+  const specs = await withReport((path) => execute(options, testRun, path));
   for (const spec of specs ?? []) {
     const outcome = outcomeOf(spec);
     if (outcome !== undefined && names.includes(nameOf(spec))) onResult(nameOf(spec), outcome);
@@ -91,12 +78,7 @@ export async function runTests(options: Options, testRun: TestRun): Promise<void
   if (isBroken && !signal.aborted) throw new Error('the suite has failed outside its tests: see e2e.log');
 }
 
-async function execute(
-  { e2e, ginkgo, parallel, out }: Options,
-  testRun: TestRun,
-  report: string,
-  progressUrl: string,
-): Promise<void> {
+async function execute({ e2e, ginkgo, parallel, out }: Options, testRun: TestRun, report: string): Promise<void> {
   const { names, kubeconfig, reportPrefix, signal } = testRun;
   if (signal.aborted) return;
   // Ginkgo matches the suite's name, followed by the test's.
@@ -106,7 +88,6 @@ async function execute(
     `--kubeconfig=${kubeconfig}`,
     `--report-dir=${out}`,
     `--report-prefix=${reportPrefix}`,
-    `--progress-report-url=${progressUrl}`,
     '--disable-log-dump',
   ];
   const args =
@@ -115,9 +96,14 @@ async function execute(
       : [`--procs=${parallel}`, '--output-dir=/', ...ofGinkgo.map((flag) => `--${flag}`), e2e, '--', ...own];
   const log = openSync(join(out, 'e2e.log'), 'a');
   // In a group of its own, it gets Ctrl-C only once. A second signal would skip its clean-up and its reports.
-  const child = spawn(ginkgo ?? e2e, args, { stdio: ['ignore', log, log], detached: true });
-  closeSync(log);
+  const child = spawn(ginkgo ?? e2e, args, { stdio: ['ignore', 'pipe', log], detached: true });
+  // e2e.test 1.37 posts no results to --progress-report-url, so this reads Ginkgo's output.
+  createInterface(child.stdout!).on('line', (line) => {
+    writeSync(log, `${line}\n`);
+    if (line.startsWith('• [')) testRun.onProgress(/^• \[\d/.test(line));
+  });
   const interrupt = (): void => void process.kill(-child.pid!, 'SIGINT');
   signal.addEventListener('abort', interrupt);
-  await once(child, 'exit').finally(() => signal.removeEventListener('abort', interrupt));
+  child.on('exit', () => signal.removeEventListener('abort', interrupt));
+  await once(child, 'close').finally(() => closeSync(log));
 }

@@ -5,7 +5,7 @@ import { killInTurn } from '../../kind/support/kills.ts';
 import { Cluster } from './cluster.ts';
 import { listTests, runTests } from './e2e.ts';
 import { type Options, parseOptions, USAGE, UsageError } from './options.ts';
-import { type Outcome, Results, type Run } from './results.ts';
+import { Results, type Run } from './results.ts';
 
 const interruption = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => interruption.abort());
@@ -48,10 +48,11 @@ async function test(options: Options, cluster: Cluster, results: Results, names:
   const current: Run = { image: await cluster.imageId(), kills: 0, problems: [] };
   const number = results.runs.push(current);
   const noteProblem = (error: unknown): void => void current.problems.push(messageOf(error));
-  const onResult = (name: string, outcome: Outcome): void => {
-    if (results.outcomeOf(name) === outcome) return;
-    results.add(name, outcome);
-    say(`${names.filter((each) => results.outcomeOf(each)).length}/${names.length} ${outcome} ${name}`);
+  let [passed, others] = [0, 0];
+  const onProgress = (hasPassed: boolean): void => {
+    if (hasPassed) passed++;
+    else others++;
+    say(`${passed + others} of ${names.length} tests have ended; ${passed} passed`);
   };
   const { killEverySeconds } = options;
   const ended = new AbortController();
@@ -65,7 +66,8 @@ async function test(options: Options, cluster: Cluster, results: Results, names:
     kubeconfig: cluster.kubeconfig,
     reportPrefix,
     signal: interruption.signal,
-    onResult,
+    onProgress,
+    onResult: (name, outcome) => results.add(name, outcome),
   }).catch(noteProblem);
   ended.abort();
   current.kills = (await killing) ?? 0;
