@@ -1,6 +1,7 @@
 /** Computes the displayed figures from two consecutive polls. */
 import type { ClusterView, MemberView } from './cluster-view.ts';
 import type { Row } from './history.ts';
+import type { MetricName } from '#core/base/metric-names.ts';
 import { buckets, total, type Metrics, type Buckets } from '#core/base/metrics-text.ts';
 import { ALL_WAIT_REASONS, WAIT_METRIC } from '#core/base/request-waits.ts';
 
@@ -44,7 +45,7 @@ export const waitOf = (reason: string): string => `wait.${reason}`;
 
 export function figures(before: Reading | undefined, now: Reading): Figures {
   const seconds = before === undefined ? 0 : now.seconds - before.seconds;
-  const perSecond = (name: string, only?: (labels: Readonly<Record<string, string>>) => boolean) =>
+  const perSecond = (name: MetricName, only?: (labels: Readonly<Record<string, string>>) => boolean) =>
     rate(read(before, name, only), read(now, name, only), seconds);
   const latency = latencies(before, now);
   return {
@@ -107,7 +108,7 @@ function latencies(before: Reading | undefined, now: Reading): { row: Row; of: s
   return { row: {}, of: undefined };
 }
 
-function quantileOf(q: number, name: string, before: Reading | undefined, now: Reading): number | undefined {
+function quantileOf(q: number, name: MetricName, before: Reading | undefined, now: Reading): number | undefined {
   if (before?.metrics === undefined || now.metrics === undefined) return undefined;
   // Exclude streams: their duration depends on the client.
   const only = ({ grpc_type: type }: Readonly<Record<string, string>>): boolean =>
@@ -129,7 +130,7 @@ function memberFigures(cluster: ClusterView | undefined): Row {
 
 function read(
   reading: Reading | undefined,
-  name: string,
+  name: MetricName,
   only?: (labels: Readonly<Record<string, string>>) => boolean,
 ): number | undefined {
   return reading?.metrics === undefined ? undefined : total(reading.metrics, name, only);

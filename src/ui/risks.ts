@@ -1,6 +1,7 @@
 /** The part of the banner that names what puts the cluster at risk, although it serves. */
 import type { ClusterView } from './cluster-view.ts';
 import { duration } from './format.ts';
+import type { MetricName } from '#core/base/metric-names.ts';
 import { total, type Metrics } from '#core/base/metrics-text.ts';
 import { reportedProblems } from '#core/base/self-check.ts';
 
@@ -34,9 +35,12 @@ export class Risks {
     this.#polledSeconds = now;
     if (this.#awaited === undefined || wasPaused || (backups.newest?.revision ?? 0) >= this.#awaited.revision)
       this.#awaited = { revision, seconds: now };
-    const value = (name: string): number => total(metrics, `quorate_backup_${name}`) ?? 0;
-    const [behind, allowed] = [value('behind_seconds'), LATE_INTERVALS * value('interval_seconds')];
-    const isFailing = value('failures_total') > 0 && behind > allowed;
+    const value = (name: MetricName): number => total(metrics, name) ?? 0;
+    const [behind, allowed] = [
+      value('quorate_backup_behind_seconds'),
+      LATE_INTERVALS * value('quorate_backup_interval_seconds'),
+    ];
+    const isFailing = value('quorate_backup_failures_total') > 0 && behind > allowed;
     const seconds = Math.max(behind, now - this.#awaited.seconds);
     if (isFailing) return [`The backup fails, and is ${duration(behind)} behind.`];
     return seconds > LATE_SECONDS + allowed ? [`The backup is at least ${duration(seconds)} behind.`] : [];

@@ -53,6 +53,7 @@ const BROWSER_PACKAGES: ReadonlySet<string> = new Set(['uplot']);
 const EXCHANGED = 'ui/cluster-view.ts';
 const SHARED_WITH_BROWSER: ReadonlySet<string> = new Set([
   'core/ports/usage-report.ts',
+  'core/base/metric-names.ts',
   'core/base/metrics-text.ts',
   'core/base/request-waits.ts',
   'core/base/self-check.ts',

@@ -1,4 +1,5 @@
 /** The Prometheus text format, as far as a server's own /metrics needs it. */
+import type { MetricName } from './metric-names.ts';
 
 export interface Sample {
   readonly labels: Readonly<Record<string, string>>;
@@ -6,13 +7,16 @@ export interface Sample {
 }
 
 /** By metric name; a histogram's parts are metrics of their own (`…_bucket`, `…_sum`, `…_count`). */
-export type Metrics = ReadonlyMap<string, readonly Sample[]>;
+export interface Metrics {
+  get(name: MetricName | `${MetricName}_bucket`): readonly Sample[] | undefined;
+  has(name: MetricName): boolean;
+}
 
 const LINE = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})?\s+(\S+)(?:\s+-?\d+)?\s*$/;
 const LABEL = /([a-zA-Z_]\w*)="((?:[^"\\]|\\.)*)"/g;
 
 /** Lines that cannot be read are left out. */
-export function parseMetrics(text: string): Metrics {
+export function parseMetrics(text: string): ReadonlyMap<string, readonly Sample[]> {
   const metrics = new Map<string, Sample[]>();
   for (const line of text.split('\n')) {
     if (line === '' || line.startsWith('#')) continue;
@@ -46,7 +50,7 @@ function parseValue(text: string): number | undefined {
 type Filter = (labels: Sample['labels']) => boolean;
 
 /** Sum over all samples (that `only` takes); undefined if there are none. */
-export function total(metrics: Metrics, name: string, only: Filter = () => true): number | undefined {
+export function total(metrics: Metrics, name: MetricName, only: Filter = () => true): number | undefined {
   const samples = metrics.get(name)?.filter(({ labels }) => only(labels));
   if (samples === undefined || samples.length === 0) return undefined;
   return samples.reduce((sum, { value }) => sum + value, 0);
@@ -55,7 +59,7 @@ export function total(metrics: Metrics, name: string, only: Filter = () => true)
 /** Maps each bucket's upper bound to its cumulative count, summed over all label sets. */
 export type Buckets = ReadonlyMap<number, number>;
 
-export function buckets(metrics: Metrics, name: string, only: Filter = () => true): Buckets {
+export function buckets(metrics: Metrics, name: MetricName, only: Filter = () => true): Buckets {
   const counts = new Map<number, number>();
   for (const { labels, value } of metrics.get(`${name}_bucket`) ?? []) {
     const bound = parseValue(labels['le'] ?? '');

@@ -3,6 +3,7 @@
  * has listed the destination at doctor's request, and every other member has checked that it could take over.
  */
 import { humanDuration, MINUTE_MS } from '#core/base/human-duration.ts';
+import type { MetricName } from '#core/base/metric-names.ts';
 import { total } from '#core/base/metrics-text.ts';
 import type { ReportedProblem } from '#core/base/self-check.ts';
 import { isQuorate, known, metric, Missing, type ClusterFacts, type Scrape } from './facts.ts';
@@ -136,13 +137,13 @@ function writerFindings(scrape: Scrape): Finding[] {
 
 /** By the writer's own counters. */
 function progressFinding(scrape: Scrape): Finding {
-  const value = (name: string): number => metric(scrape, `quorate_backup_${name}`);
-  if (value('listing_incomplete') > 0) {
+  const value = (name: MetricName): number => metric(scrape, name);
+  if (value('quorate_backup_listing_incomplete') > 0) {
     return failure("the destination's listing omits objects, which a restore would miss", 'see docs/object-stores.md');
   }
-  const [behindMs, failures] = [1000 * value('behind_seconds'), value('failures_total')];
+  const [behindMs, failures] = [1000 * value('quorate_backup_behind_seconds'), value('quorate_backup_failures_total')];
   const hasSnapshot = metric(scrape, SNAPSHOT_TIME) > 0;
-  const intervalMs = 1000 * value('interval_seconds') || (scrape.flags.backupIntervalMs ?? INTERVAL_MS);
+  const intervalMs = 1000 * value('quorate_backup_interval_seconds') || (scrape.flags.backupIntervalMs ?? INTERVAL_MS);
   // An upload that has not failed may just be large.
   const allowedMs = LATE_INTERVALS * intervalMs + (failures > 0 ? 0 : MINUTE_MS);
   if (behindMs > allowedMs || (!hasSnapshot && failures > 0)) {
@@ -151,7 +152,7 @@ function progressFinding(scrape: Scrape): Finding {
       ? failure(`${evidence}; failed attempts: ${failures}`, CHECK_DESTINATION)
       : warning(evidence, CHECK_DESTINATION);
   }
-  const damaged = value('damaged_objects_total');
+  const damaged = value('quorate_backup_damaged_objects_total');
   if (damaged > 0) return warning(`damaged objects in the backup: ${damaged}`, 'run `quorate backups --check`');
   if (!hasSnapshot || !hadSnapshot(scrape))
     return note('is starting the backup', 'run `quorate drill` once it has a snapshot');

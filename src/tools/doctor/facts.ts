@@ -1,4 +1,5 @@
 /** What `quorate doctor` has observed of a cluster. cli/doctor gathers the facts, and the checks are pure functions. */
+import type { MetricName } from '#core/base/metric-names.ts';
 import { total, type Metrics } from '#core/base/metrics-text.ts';
 
 /** Stands in for a fact that could not be observed, so that no check can mistake it for a healthy value. */
@@ -144,7 +145,7 @@ export interface MemberHash {
 }
 
 /** 0 for a metric without samples. */
-export function metric({ metrics }: Scrape, name: string): number {
+export function metric({ metrics }: Scrape, name: MetricName): number {
   return total(metrics, name) ?? 0;
 }
 
@@ -157,7 +158,7 @@ export function isQuorate({ metrics }: Scrape): boolean {
 }
 
 /** The time since the timestamp in a metric or, while that is 0, since the start of the process. */
-export function ageMs(scrape: Scrape, timestamp: string): number {
+export function ageMs(scrape: Scrape, timestamp: MetricName): number {
   return Math.max(0, scrape.nowMs - 1000 * (metric(scrape, timestamp) || metric(scrape, 'process_start_time_seconds')));
 }
 

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import type { MetricName } from '#core/base/metric-names.ts';
 import { buckets, parseMetrics, total } from '#core/base/metrics-text.ts';
 import { increase, quantile, rate } from '../../../src/ui/readings.ts';
 
@@ -29,10 +30,10 @@ describe('the Prometheus text format', () => {
 
   test('yields totals over the samples that match a filter', () => {
     const metrics = parseMetrics('a{m="Put"} 2\na{m="Range"} 3\na{m="Put"} 5');
-    expect(total(metrics, 'a')).toBe(10);
-    expect(total(metrics, 'a', ({ m }) => m === 'Put')).toBe(7);
-    expect(total(metrics, 'a', ({ m }) => m === 'Txn')).toBeUndefined();
-    expect(total(metrics, 'b')).toBeUndefined();
+    expect(total(metrics, 'a' as MetricName)).toBe(10);
+    expect(total(metrics, 'a' as MetricName, ({ m }) => m === 'Put')).toBe(7);
+    expect(total(metrics, 'a' as MetricName, ({ m }) => m === 'Txn')).toBeUndefined();
+    expect(total(metrics, 'b' as MetricName)).toBeUndefined();
   });
 
   test('yields histogram buckets summed over label sets', () => {
@@ -41,11 +42,11 @@ describe('the Prometheus text format', () => {
         '\n',
       ),
     );
-    expect([...buckets(metrics, 'h')]).toEqual([
+    expect([...buckets(metrics, 'h' as MetricName)]).toEqual([
       [0.1, 3],
       [Infinity, 4],
     ]);
-    expect([...buckets(metrics, 'h', ({ t }) => t === 'b')]).toEqual([[0.1, 2]]);
+    expect([...buckets(metrics, 'h' as MetricName, ({ t }) => t === 'b')]).toEqual([[0.1, 2]]);
   });
 });
 
