@@ -100,10 +100,14 @@ async function execute({ e2e, ginkgo, parallel, out }: Options, testRun: TestRun
   // e2e.test 1.37 posts no results to --progress-report-url, so this reads Ginkgo's output.
   createInterface(child.stdout!).on('line', (line) => {
     writeSync(log, `${line}\n`);
-    if (line.startsWith('• [')) testRun.onProgress(/^• \[\d/.test(line));
+    if (/^[•S] \[/.test(line)) testRun.onProgress(/^• \[\d/.test(line));
   });
   const interrupt = (): void => void process.kill(-child.pid!, 'SIGINT');
   signal.addEventListener('abort', interrupt);
-  child.on('exit', () => signal.removeEventListener('abort', interrupt));
+  child.on('exit', () => {
+    signal.removeEventListener('abort', interrupt);
+    // A process that a test has left behind may hold the pipe.
+    setTimeout(() => child.stdout!.destroy(), 5000).unref();
+  });
   await once(child, 'close').finally(() => closeSync(log));
 }
