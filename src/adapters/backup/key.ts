@@ -27,14 +27,10 @@ export function parseBackupKey(path: string, content: Buffer): BackupKey {
 }
 
 /**
- * Reads a key for new backups. Rejects a file of nothing but line ends, which yields an empty key. readBackupKey accepts
+ * Parses a key for new backups. Rejects a file of nothing but line ends, which yields an empty key. readBackupKey accepts
  * such a file only so that existing backups stay readable.
+ * `path` is for messages.
  */
-export function readEncryptionKey(path: string): BackupKey {
-  return parseEncryptionKey(path, readFileSync(path));
-}
-
-/** `path` is for messages. */
 export function parseEncryptionKey(path: string, content: Buffer): BackupKey {
   const key = parseBackupKey(path, content);
   if (key.bytes.length > 0) return key;

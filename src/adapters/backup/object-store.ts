@@ -2,7 +2,7 @@
  * A backup destination: a directory, or a prefix in an S3 bucket. Objects are immutable, so a stalled former leader
  * cannot corrupt what its successor wrote.
  *
- * Names are relative to the destination, with `/` as the separator (see isObjectName). A store need not validate them.
+ * Names are relative to the destination, with `/` as the separator. A store need not validate them.
  *
  * Every store guarantees the following.
  *
@@ -72,15 +72,4 @@ export class ObjectMissing extends Error {
   constructor(object: string) {
     super(`${object}: there is no such object`);
   }
-}
-
-const PART = /^[0-9A-Za-z][0-9A-Za-z._-]*$/;
-const NAME_LENGTH_MAX = 500;
-
-/**
- * Each part consists of letters, digits, `.`, `_` and `-`, and begins with a letter or digit. Such names are portable
- * and cannot escape the directory.
- */
-export function isObjectName(name: string): boolean {
-  return name.length <= NAME_LENGTH_MAX && name.split('/').every((part) => PART.test(part));
 }

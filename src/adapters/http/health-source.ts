@@ -21,8 +21,6 @@ export interface HealthMetrics {
   check(type: 'livez' | 'readyz', name: string, isHealthy: boolean): void;
 }
 
-export const noHealthMetrics: HealthMetrics = { health: () => {}, check: () => {} };
-
 /** Settles like `work`, or rejects after `timeoutMs` with the same text as etcd. */
 export async function withTimeout(clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<void> {
   if (!(await endsWithin(clock, timeoutMs, work))) throw new Error('context deadline exceeded');

@@ -107,6 +107,7 @@ export abstract class CallBase implements RpcContext {
   /** Ends a call whose stream is gone, and runs the cancel callbacks. */
   protected abandon(sentCode?: Code): void {
     if (this.isOver) return;
+    // With the message, finish() would count a refusal that the transport has counted.
     const { code, message } = sentCode === undefined ? contextCanceled() : { code: sentCode, message: '' };
     this.finish(code, message);
     this.#noteCancelled();

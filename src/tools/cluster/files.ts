@@ -94,7 +94,7 @@ export function isFile(path: string): boolean {
 }
 
 /** Makes a tree that this process has written durable, and then gives it to `owner`. */
-export function handOver(dir: string, owner: Owner | undefined): void {
+export function chownTree(dir: string, owner: Owner | undefined): void {
   for (const path of [...pathsBelow(dir).reverse(), dir]) {
     sync(path);
     if (owner !== undefined) fs.lchownSync(path, owner.uid, owner.gid);

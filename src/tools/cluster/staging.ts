@@ -7,7 +7,7 @@
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { messageOf } from '#core/base/thrown.ts';
-import { handOver, hasData, makeDirectory } from './files.ts';
+import { chownTree, hasData, makeDirectory } from './files.ts';
 import type { Owner } from './host.ts';
 import { installWal, moveData, type DataPlace } from './wal-directory.ts';
 
@@ -42,7 +42,7 @@ export async function withStaging<T>(
   const clear = (): void => fs.rmSync(dir, { recursive: true, force: true });
   const install = (): void => {
     installWal(dir, paths, user);
-    handOver(dir, user);
+    chownTree(dir, user);
     moveData(paths, dir, dataDir);
   };
   try {

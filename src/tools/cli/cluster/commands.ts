@@ -37,7 +37,7 @@ const CA_KEY: OptionTable = { 'ca-key': string('the key of an existing CA') };
 const SERVER_SETTINGS: OptionTable = {
   settings: string("a YAML file with server options for all members; it may be etcd's configuration file"),
   'backup-to': string('the URL of the continuous backup; S3 credentials come from the AWS_ variables'),
-  'backup-key-file': string("the backup's key; a new cluster gets a new one by default"),
+  'backup-key-file': string("the backup's key; by default the cluster's, which init creates"),
   'store-credentials': { type: 'boolean', describe: "replace the backup's stored AWS_ variables with this shell's" },
 };
 const SETTINGS: OptionTable = {

@@ -8,7 +8,7 @@ import { minorBelow } from '#member/offline/lower-version.ts';
 import type { MemberHash } from '../../doctor/facts.ts';
 import { requireInstalled, type Installed } from '../config-file.ts';
 import { whyDowntime } from '../configure-plan.ts';
-import { handOver, makeDirectory, rename, SECRET, treeBytes, writeFile } from '../files.ts';
+import { chownTree, makeDirectory, rename, SECRET, treeBytes, writeFile } from '../files.ts';
 import { locateCluster, whyNotOwn } from '../identity.ts';
 import { findMember } from '../leave.ts';
 import { checkDiskSpace } from '../preflight.ts';
@@ -164,7 +164,7 @@ export class NodeMember {
     const part = `${dir}.part`;
     cpSync(join(config.dataDir, MEMBER_DIR), join(part, MEMBER_DIR), { recursive: true });
     if (isWalOutside(config)) cpSync(config.walDir, join(part, MEMBER_DIR, 'wal'), { recursive: true });
-    handOver(part, undefined);
+    chownTree(part, undefined);
     rename(part, dir);
   }
 

@@ -1,8 +1,8 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { readBackupKey, readEncryptionKey } from '#adapters/backup/key.ts';
+import { readBackupKey, parseEncryptionKey } from '#adapters/backup/key.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'quorate-key-'));
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -15,10 +15,10 @@ function keyFile(content: string): string {
 test('a key file of only line endings can decrypt an existing backup, but cannot encrypt', () => {
   const file = keyFile('\r\n'.repeat(16));
   expect(readBackupKey(file).bytes).toHaveLength(0);
-  expect(() => readEncryptionKey(file)).toThrow(`the key in ${file} is empty`);
+  expect(() => parseEncryptionKey(file, readFileSync(file))).toThrow(`the key in ${file} is empty`);
 });
 
 test('a key whose 32nd byte is a newline can still encrypt', () => {
   const file = keyFile(`${'k'.repeat(31)}\n`);
-  expect(readEncryptionKey(file)).toEqual(readBackupKey(file));
+  expect(parseEncryptionKey(file, readFileSync(file))).toEqual(readBackupKey(file));
 });

@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { noHealthMetrics } from '#adapters/http/health-source.ts';
 import { clientEndpoints, metricsEndpoints } from '#adapters/http/endpoints.ts';
 import type { AccessOptions } from '#adapters/http/access.ts';
 import type { HttpRequest, HttpResponse } from '#adapters/http/http-message.ts';
@@ -32,7 +31,7 @@ const options = {
       serializableRead: () => readOrFail(member.serializableError),
       linearizableRead: () => readOrFail(member.linearizableError),
     },
-    metrics: { ...noHealthMetrics, health: (isHealthy: boolean) => void member.health.push(isHealthy) },
+    metrics: { check: () => {}, health: (isHealthy: boolean) => void member.health.push(isHealthy) },
     logger: silentLogger,
     clock: new NodeClock(),
     requestTimeoutMs: 50,

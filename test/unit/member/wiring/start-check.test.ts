@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, rmSync, writeFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { readEncryptionKey } from '#adapters/backup/key.ts';
+import { parseEncryptionKey } from '#adapters/backup/key.ts';
 import { parseCommandLine, type CommandLine } from '#adapters/config/command-line.ts';
 import { StartCheck } from '#member/wiring/start-check.ts';
 import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
@@ -38,7 +38,7 @@ async function prepare() {
   const check = new StartCheck({
     config: command.config,
     configFile: { path, parse },
-    backupKeyId: readEncryptionKey(files.backupKey).id,
+    backupKeyId: parseEncryptionKey(files.backupKey, readFileSync(files.backupKey)).id,
     clock: new ManualClock(),
     checkPeerHandshakes: () => Promise.resolve(),
   });

@@ -42,7 +42,7 @@ test.for(['wal', 'data/log'])('recover replaces the WAL in %s, and the old data 
 
 test('a recovery that ends between the WAL and the data is repeated', async () => {
   const { folder, find, current } = await initialized('wal');
-  vi.mocked(files.handOver).mockImplementationOnce(() => expect.fail('interrupted'));
+  vi.mocked(files.chownTree).mockImplementationOnce(() => expect.fail('interrupted'));
   expect((await folder.run('recover', '--apply')).error).toContain('interrupted');
   expect([find('data').length, find('wal/*.wal').length]).toEqual([0, 1]);
   expect((await folder.run('recover', '--apply')).out).toContain(`revision 1 from ${find('data.before-*').join()}`);
