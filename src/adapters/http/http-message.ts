@@ -12,6 +12,8 @@ export interface HttpRequest {
   readonly isTls: boolean;
   /** May be read at most once. Throws if the client disconnects before the body ends. */
   readonly body: AsyncIterable<Uint8Array>;
+  /** On HTTP/2, an unread body does not wait in the socket: it fills its stream's window in memory. */
+  readonly isMultiplexed?: boolean;
   /** Aborted if the client disconnects before it has received the complete response. */
   readonly signal: AbortSignal;
   /** Closes the request's connection (on HTTP/2, its stream), even in the middle of a response. */

@@ -68,6 +68,7 @@ function requestOf(exchange: HttpExchange): HttpRequest {
     method,
     isTls,
     signal,
+    isMultiplexed: true,
     header: (name) => exchange.header(name),
     abort: () => exchange.abort(),
     get body() {

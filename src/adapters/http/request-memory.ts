@@ -42,7 +42,7 @@ export class RequestMemory implements Holder {
   }
 
   /** Raises the memory use to `bytes` once the budget allows it. Resolves to false if the request must be refused. */
-  async reserve(bytes: number, signal: AbortSignal): Promise<boolean> {
+  async reserve(bytes: number, signal: AbortSignal, mayWait = true): Promise<boolean> {
     const { requests } = this.#budget;
     const take = (): void => {
       this.#uploadBytes = bytes;
@@ -50,7 +50,7 @@ export class RequestMemory implements Holder {
       this.changed(bytes - this.#heldBytes);
     };
     if (this.#isOver) return false;
-    const verdict = requests.decide(this, bytes, true);
+    const verdict = requests.decide(this, bytes, mayWait);
     if (verdict === 'admit') take();
     if (verdict !== 'wait') return verdict === 'admit';
     this.isPaused = true;

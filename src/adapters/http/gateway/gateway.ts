@@ -246,7 +246,7 @@ export class JsonGateway {
   async #reserve(request: HttpRequest, held: RequestMemory): Promise<void> {
     const declaredBytes = Number(request.header('content-length'));
     const bodyBytes = declaredBytes > LARGE_BODY_BYTES ? Math.min(declaredBytes, this.bodyBytesMax) : this.bodyBytesMax;
-    if (await held.reserve(2 * bodyBytes, request.signal)) return;
+    if (await held.reserve(2 * bodyBytes, request.signal, request.isMultiplexed !== true)) return;
     if (request.signal.aborted) throw new StatusError(GONE.code, GONE.message);
     this.#held.refusals.record('pending-requests', { remote: 'gateway' });
     throw etcdError('TooManyRequests');

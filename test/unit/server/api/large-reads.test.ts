@@ -205,6 +205,15 @@ describe('LargeReads', () => {
     expect(done).toEqual(['modest']);
   });
 
+  it('lets a modest read finish while incomplete requests fill the budget', async () => {
+    const { done, start, settle, held } = rig(1e6);
+    void start(new Client('a'), 'modest', 500);
+    held.changed(1.5e6);
+    held.requests.uploadChanged(1.5e6);
+    await settle();
+    expect(done).toEqual(['modest']);
+  });
+
   it('evicts a stalled client for a waiting read, but not for a cancelled one', async () => {
     const { done, start, settle, held } = rig(1000);
     let isEvicted = false;

@@ -12,7 +12,7 @@ import { ManualClock } from '../../../../support/manual-clock.ts';
 const MIB = 1024 ** 2;
 const nextIteration = (): Promise<void> => new Promise(setImmediate);
 
-function rig(callsMax: number) {
+function rig(callsMax: number, isMultiplexed = false) {
   const clock = new ManualClock();
   const budget = new MemoryBudget(clock, 4 * MIB, undefined, 16 * MIB);
   const calls: GatewayTransportCall[] = [];
@@ -32,6 +32,7 @@ function rig(callsMax: number) {
       query: new URLSearchParams(),
       search: '',
       isTls: false,
+      isMultiplexed,
       header: (name) => (name === 'content-length' ? String(json.length) : undefined),
       body: body(),
       signal: new AbortController().signal,
@@ -71,6 +72,15 @@ test('large bodies wait for memory, and are counted until their response', async
   }
   expect((await Promise.all(responses)).map(({ status }) => status)).toEqual(responses.map(() => 200));
   expect([budget.total, budget.pendingBytes]).toEqual([0, 0]);
+});
+
+test('on HTTP/2, where waiting saves no memory, large bodies are refused at the ceiling', async () => {
+  const { budget, put } = rig(100, true);
+  const responses = Array.from({ length: 10 }, () => put(MIB));
+  await nextIteration();
+  expect(budget.requests.waitingBytes).toBe(0);
+  expect((await responses[9])?.body).toContain('too many requests');
+  expect(budget.total).toBeLessThanOrEqual(budget.ceilingBytes);
 });
 
 test('calls that share a large response print it a few at a time', async () => {
