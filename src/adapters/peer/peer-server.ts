@@ -165,7 +165,9 @@ export class PeerServer {
     response.once('finish', () => {
       if (this.#isClosing) socket.destroySoon();
     });
-    const before = this.#requests.enter(socket, new Promise((resolve) => response.on('close', resolve)));
+    // One request per event-loop iteration. Node reads up to 2 MiB of a socket at once, which may be thousands of them.
+    const over = new Promise<void>((resolve) => response.on('close', () => setImmediate(resolve)));
+    const before = this.#requests.enter(socket, over);
     if (before === false) {
       socket.destroy();
       return;
