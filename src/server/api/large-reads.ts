@@ -39,8 +39,6 @@ const WAITING_SHARE = 0.5;
  */
 const MODEST_RESPONSE_BYTES = 1024 ** 2;
 const MODEST_UNITS = 4096;
-/** The share of the budget that uploads cannot take from modest responses. New uploads would replace evicted ones at once. */
-const MODEST_SHARE = 1 / 4;
 /** The result of an attempt whose modest response found no memory. */
 const NO_MEMORY = Symbol('no memory');
 
@@ -196,10 +194,9 @@ export class LargeReads {
    */
   #isBlocked(slot: Slot): boolean {
     if (!this.#budget.isFull || slot.caller.cancelled) return false;
-    const { clientBytes, max, requests } = this.#budget;
-    if (slot.isModest?.() === true) return clientBytes > max && clientBytes - requests.uploadBytes > max * MODEST_SHARE;
+    if (slot.isModest?.() === true) return !this.#budget.admitsModestRead;
     const [oldest] = this.#running;
-    return slot !== oldest || clientBytes > max;
+    return slot !== oldest || this.#budget.clientBytes > this.#budget.max;
   }
 
   async #untilUnblocked(slot: Slot): Promise<void> {

@@ -15,9 +15,13 @@ import { storageVersionOf } from '#core/membership/versions.ts';
 import type { HashKv } from '#core/mvcc/hash-kv.ts';
 import type { Gauge, Histogram } from '#core/ports/metrics.ts';
 import type { Caller } from '../callers/caller.ts';
+import { FairSemaphore } from '../callers/fair-semaphore.ts';
 import type { Server, ServerCore } from '../core.ts';
 import { hashKv } from '../state/worker-job.ts';
 import type { Flusher } from '../state/flusher.ts';
+
+/** Each running hash pins a state, and takes turns from the large reads. About 2,000 more may wait. */
+const HASH_LIMITS = { slots: 4, waitingBytesMax: 4 * 1024 ** 2 };
 
 /** Durations are in seconds, and cover successful calls only. */
 export interface MaintenanceMetrics {
@@ -52,6 +56,7 @@ export class MaintenanceApi {
   readonly #core: ServerCore;
   readonly #deps: MaintenanceApiDeps;
   readonly #flusher: Flusher;
+  readonly #hashSlots: FairSemaphore;
   readonly #metrics: MaintenanceMetrics | undefined;
   /** Called with true when a client's defragmentation begins, and with false when it ends. */
   onDefragment: (isRunning: boolean) => void = () => {};
@@ -64,6 +69,7 @@ export class MaintenanceApi {
     this.#deps = deps;
     this.#metrics = metrics;
     this.#flusher = flusher;
+    this.#hashSlots = new FairSemaphore({ ...HASH_LIMITS, nowMs: () => deps.clock.monotonicMs() });
   }
 
   /**
@@ -107,18 +113,22 @@ export class MaintenanceApi {
   async hash(caller: Caller): Promise<HashResponseInit> {
     await this.#deps.authenticator.requireAdmin(caller);
     const { store, jobs } = this.#deps;
-    const header = this.#core.header(store.currentRev);
-    const { hash } = await this.#timed('hashDuration', () => jobs.run(store.hashJob()));
-    return { header, hash };
+    return this.#hashSlots.run(caller, async () => {
+      const header = this.#core.header(store.currentRev);
+      const { hash } = await this.#timed('hashDuration', () => jobs.run(store.hashJob()));
+      return { header, hash };
+    });
   }
 
   /** Requires root. */
   async hashKv(caller: Caller, revision: number): Promise<HashKVResponseInit> {
     await this.#deps.authenticator.requireAdmin(caller);
-    const header = this.#core.header(this.#deps.store.currentRev);
-    const work = (): Promise<HashKv> => hashKv(this.#deps, revision);
-    const { hash, compactRevision, hashRevision } = await this.#timed('hashRevDuration', work);
-    return { header, hash, compactRevision, hashRevision };
+    return this.#hashSlots.run(caller, async () => {
+      const header = this.#core.header(this.#deps.store.currentRev);
+      const work = (): Promise<HashKv> => hashKv(this.#deps, revision);
+      const { hash, compactRevision, hashRevision } = await this.#timed('hashRevDuration', work);
+      return { header, hash, compactRevision, hashRevision };
+    });
   }
 
   /** Rewrites the database file without its free pages. Reads and writes continue; flushes wait. Requires root. */

@@ -49,6 +49,8 @@ const WAIT_MS = 2000;
 const MOVED_BYTES_MIN = 16 * 1024;
 /** The ceiling, as a multiple of the limit. */
 const CEILING_FACTOR = 1.5;
+/** The share of the limit that modest reads may use above the ceiling. */
+const MODEST_SHARE = 0.25;
 /** Eviction stops once the holders use at most this share of the limit. */
 const EVICTION_TARGET_SHARE = 0.75;
 /** While stalled holders use at most this share of the limit, clients wait for active readers and not for them. */
@@ -148,6 +150,15 @@ export class MemoryBudget {
   /** clientBytes without the responses of large reads, so that one slow LIST does not hold up watches and key reads. */
   get unadmittedBytes(): number {
     return this.clientBytes - (this.#admittedBytes - this.sharedAdmitted.excessBytes);
+  }
+
+  /** Uploads and small calls may keep the memory at the ceiling without ever stalling, so they must not starve such a read. */
+  get admitsModestRead(): boolean {
+    const { clientBytes, max } = this;
+    const reserveBytes = max * MODEST_SHARE;
+    return (
+      clientBytes <= max || (this.#admittedBytes <= reserveBytes && clientBytes <= this.ceilingBytes + reserveBytes)
+    );
   }
 
   /** Throws if a response that takes `bytes` cannot be served, even while all other large reads wait. */

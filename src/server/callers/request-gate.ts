@@ -55,10 +55,6 @@ export class RequestGate {
     return this.#clock.monotonicMs();
   }
 
-  get uploadBytes(): number {
-    return this.#uploadBytes;
-  }
-
   get waitingBytes(): number {
     return this.#waiting.size * WAITING_REQUEST_BYTES;
   }

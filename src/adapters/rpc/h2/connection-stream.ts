@@ -60,3 +60,6 @@ export interface StreamOwner {
   /** The stream is closed: both sides have finished, or one has reset it. */
   over(stream: ConnectionStream): void;
 }
+
+/** Paths of gRPC and gateway calls for which the others may be waiting. The ceiling does not refuse them. */
+export const RELIEVING = /(?:unlock|resign|revoke|compact|compaction|alarm)$/i;

@@ -9,7 +9,7 @@ import { type PingPolicy, pingPolicy, TOO_MANY_PINGS } from '../ping-policy.ts';
 import { isPlainHttp } from '../plain-http.ts';
 import type { ResolvedTransportOptions } from '../transport-options.ts';
 import type { Peer } from '../transport.ts';
-import { STREAM_WINDOW_BYTES } from './connection-stream.ts';
+import { RELIEVING, STREAM_WINDOW_BYTES } from './connection-stream.ts';
 import type { ConnectionStream, StreamOwner } from './connection-stream.ts';
 import { ConnectionTimers } from './connection-timers.ts';
 import type { TimedConnection } from './connection-timers.ts';
@@ -485,6 +485,15 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   }
 
   #openExchange(streamId: number, isEnd: boolean, headers: RequestHeaders): void {
+    if (
+      !this.budget.admitsCall(this.connection, this.#heldBytes - this.admittedBytes) &&
+      !RELIEVING.test(headers.path ?? '')
+    ) {
+      this.noteRefusedCall(streamId, 0);
+      this.refused('pending-requests', 'no memory for the request');
+      this.#resetStream(streamId, ErrorCode.RefusedStream);
+      return;
+    }
     const exchange = new HttpStream(this, streamId, headers, this.#settings.initialWindow);
     this.#streams.add(exchange);
     if (isEnd) exchange.endOfRequest();

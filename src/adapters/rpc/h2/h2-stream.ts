@@ -6,7 +6,7 @@ import { parseGrpcTimeout } from '../grpc-timeout.ts';
 import { DRAIN_MARK_BYTES } from '../transport.ts';
 import { BufferList } from '../transport.ts';
 import type { CallReceiver, Peer, RpcMetadata, TransportCall, UnaryResponse } from '../transport.ts';
-import { STREAM_WINDOW_BYTES } from './connection-stream.ts';
+import { RELIEVING, STREAM_WINDOW_BYTES } from './connection-stream.ts';
 import type { ConnectionStream, StreamOwner } from './connection-stream.ts';
 import { MESSAGE_PREFIX_BYTES } from './frame-writer.ts';
 import { Inbound } from './inbound.ts';
@@ -20,8 +20,6 @@ import type { Uploader } from './uploads.ts';
 const STREAM_BYTES = 2048;
 /** Requests up to this size are covered by STREAM_BYTES and not accounted separately. */
 const SMALL_REQUEST_BYTES = 1024;
-/** Calls for which the others may be waiting. The ceiling does not refuse them. */
-const RELIEVING = /\/(?:Unlock|Resign|LeaseRevoke|Compact|Alarm)$/;
 
 interface PendingStatus {
   readonly code: number;

@@ -205,11 +205,10 @@ describe('LargeReads', () => {
     expect(done).toEqual(['modest']);
   });
 
-  it('lets a modest read finish while incomplete requests fill the budget', async () => {
+  it('lets a modest read finish while other calls keep the memory at the ceiling', async () => {
     const { done, start, settle, held } = rig(1e6);
     void start(new Client('a'), 'modest', 500);
     held.changed(1.5e6);
-    held.requests.uploadChanged(1.5e6);
     await settle();
     expect(done).toEqual(['modest']);
   });

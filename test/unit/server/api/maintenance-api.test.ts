@@ -37,3 +37,24 @@ test.each([undefined, new Error('no space left')])(
     expect(seen.slice(3)).toEqual(['defragment']);
   },
 );
+
+test('four hashes run at a time, and a waiting one is dropped once its client has left', async () => {
+  const { promise, resolve } = Promise.withResolvers();
+  let begun = 0;
+  const parts = {
+    authenticator: { requireAdmin: () => Promise.resolve() },
+    core: { header: () => ({}) },
+    store: { hashJob: () => begun++ },
+    jobs: { run: () => promise },
+    clock: new ManualClock(),
+  };
+  const api = new MaintenanceApi(parts as unknown as MaintenanceApiDeps, {} as Flusher);
+  const [staying, leaving] = [{ cancelled: false }, { cancelled: false }];
+  const calls = [staying, staying, staying, staying, leaving, staying].map((caller) => api.hash(caller as Caller));
+  await new Promise(setImmediate);
+  expect(begun).toBe(4);
+  leaving.cancelled = true;
+  resolve({ hash: 1 });
+  const results = await Promise.allSettled(calls);
+  expect([begun, results[4]?.status, results[5]?.status]).toEqual([5, 'rejected', 'fulfilled']);
+});
