@@ -2,7 +2,7 @@
 
 export const CONNECTING = `These options are \`etcdctl\`'s, and may stand before or after the command. Each overrides a variable, such as \`ETCDCTL_DIAL_TIMEOUT\` for \`--dial-timeout\`.
 
-Without endpoints, a command uses the cluster and the client certificate of the member in \`/etc/quorate\`, in \`~/.quorate\` or in kubeadm's static pod, if it can read them. It keeps to \`127.0.0.1:2379\` if another server listens there, or if you give a TLS option and that port is open. For \`etcdctl\`, or to choose the endpoints, run this as root:
+Without endpoints, a command uses the cluster and the client certificate of the member in \`/etc/quorate\`, in \`~/.quorate\` or in kubeadm's static pod, if it can read them. Without such a member, it connects to \`127.0.0.1:2379\`. That address also takes precedence if a server other than the member listens there, or if you give a TLS option and the port is open. On a machine with several servers, always name the endpoints. For \`etcdctl\`, or to choose the endpoints, run this as root:
 
 <!-- needs: a machine that init or join set up -->
 
