@@ -12,6 +12,8 @@ export class RequestMemory implements Holder {
   isPaused = false;
   /** Set for the response of a large read, before the first changed(): see Holder.admittedBytes. */
   isAdmitted = false;
+  /** Set for any large unary response, before the first changed(). */
+  isLargeResponse = false;
 
   /** `end` aborts the request. It is called when the budget evicts the request. */
   constructor(budget: MemoryBudget, end: () => void) {
@@ -38,6 +40,7 @@ export class RequestMemory implements Holder {
     this.#heldBytes += byBytes;
     if (byBytes < 0) this.#releasedBytes -= byBytes;
     if (this.isAdmitted) this.#budget.admittedChanged(byBytes);
+    else if (this.isLargeResponse) this.#budget.gatewayResponseBytes += byBytes;
     this.#budget.changed(byBytes);
   }
 
@@ -45,8 +48,8 @@ export class RequestMemory implements Holder {
   async reserve(bytes: number, signal: AbortSignal, mayWait = true): Promise<boolean> {
     const { requests } = this.#budget;
     const take = (): void => {
+      requests.uploadChanged(bytes - this.#uploadBytes);
       this.#uploadBytes = bytes;
-      requests.uploadChanged(bytes);
       this.changed(bytes - this.#heldBytes);
     };
     if (this.#isOver) return false;

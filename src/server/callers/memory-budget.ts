@@ -90,6 +90,8 @@ interface Progress {
 export class MemoryBudget {
   /** Called after every TURNOVER_BYTES of garbage. */
   onTurnover: (() => void) | undefined;
+  /** The gateway's large responses that are not admitted, because they may be of a single key. */
+  gatewayResponseBytes = 0;
   readonly pool: ClientPool;
   readonly requests: RequestGate;
   /** The buffers of admitted responses, and those of all other messages. */
@@ -156,9 +158,8 @@ export class MemoryBudget {
   get admitsModestRead(): boolean {
     const { clientBytes, max } = this;
     const reserveBytes = max * MODEST_SHARE;
-    return (
-      clientBytes <= max || (this.#admittedBytes <= reserveBytes && clientBytes <= this.ceilingBytes + reserveBytes)
-    );
+    const responseBytes = clientBytes - this.unadmittedBytes + this.gatewayResponseBytes;
+    return clientBytes <= max || (responseBytes <= reserveBytes && clientBytes <= this.ceilingBytes + reserveBytes);
   }
 
   /** Throws if a response that takes `bytes` cannot be served, even while all other large reads wait. */

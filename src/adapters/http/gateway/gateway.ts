@@ -147,8 +147,9 @@ export class JsonGateway {
       held.isAdmitted = route.path === KVService.methods.Range.path && message.length > this.bodyBytesMax;
       // The client of a write must learn that it was applied.
       if (held.isAdmitted) this.#held.checkResponse(message.length * (1 + PRINTED_COPIES), 'gateway');
-      held.changed(message.length);
       const isLarge = message.length > SMALL_RESPONSE_BYTES;
+      held.isLargeResponse = isLarge;
+      held.changed(message.length);
       if (isLarge && !(await this.#printGate.reserve(held, message.length, request.signal))) return errorResponse(GONE);
       // Printing may take many checks of the budget, and the client has nothing to read meanwhile.
       held.isPaused = true;
@@ -231,9 +232,10 @@ export class JsonGateway {
       body.push(chunk);
       this.#held.noteGarbage(chunk.length);
       if (body.length > this.bodyBytesMax) throw tooLarge(body.length, this.#calls.maxReceiveBytes);
-      held.changed(Math.max(0, body.capacity - held.heldBytes));
+      const addedBytes = Math.max(0, body.capacity - held.heldBytes);
+      held.changed(addedBytes);
       if (!wasSmall) held.noteProgress(chunk.length);
-      else if (body.length > LARGE_BODY_BYTES) await this.#reserve(request, held);
+      if (body.length > LARGE_BODY_BYTES && (wasSmall || addedBytes > 0)) await this.#reserve(request, held);
     }
     if (body.length > LARGE_BODY_BYTES) await this.#awaitDecodeSlot();
     const scanner = new JsonScanner(this.bodyBytesMax);
@@ -242,11 +244,13 @@ export class JsonGateway {
     return last === undefined ? new Uint8Array() : this.#decode(route, last);
   }
 
-  /** The buffer grows by doubling, so it may take twice the body's size. */
+  /** The buffer grows by doubling, so it may take twice the body's size. One that cannot wait reserves as it grows. */
   async #reserve(request: HttpRequest, held: RequestMemory): Promise<void> {
     const declaredBytes = Number(request.header('content-length'));
-    const bodyBytes = declaredBytes > LARGE_BODY_BYTES ? Math.min(declaredBytes, this.bodyBytesMax) : this.bodyBytesMax;
-    if (await held.reserve(2 * bodyBytes, request.signal, request.isMultiplexed !== true)) return;
+    const mayWait = request.isMultiplexed !== true;
+    const assumedBytes = mayWait ? this.bodyBytesMax : 0;
+    const bodyBytes = declaredBytes > LARGE_BODY_BYTES ? Math.min(declaredBytes, this.bodyBytesMax) : assumedBytes;
+    if (await held.reserve(Math.max(2 * bodyBytes, held.heldBytes), request.signal, mayWait)) return;
     if (request.signal.aborted) throw new StatusError(GONE.code, GONE.message);
     this.#held.refusals.record('pending-requests', { remote: 'gateway' });
     throw etcdError('TooManyRequests');

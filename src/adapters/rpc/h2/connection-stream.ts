@@ -62,4 +62,4 @@ export interface StreamOwner {
 }
 
 /** Paths of gRPC and gateway calls for which the others may be waiting. The ceiling does not refuse them. */
-export const RELIEVING = /(?:unlock|resign|revoke|compact|compaction|alarm)$/i;
+export const RELIEVING = /^[^?]*(?:unlock|resign|revoke|compact|compaction|alarm)(?:\?|$)/i;

@@ -12,7 +12,7 @@ import { ManualClock } from '../../../../support/manual-clock.ts';
 const MIB = 1024 ** 2;
 const nextIteration = (): Promise<void> => new Promise(setImmediate);
 
-function rig(callsMax: number, isMultiplexed = false) {
+function rig(callsMax: number, isMultiplexed = false, hasLength = true) {
   const clock = new ManualClock();
   const budget = new MemoryBudget(clock, 4 * MIB, undefined, 16 * MIB);
   const calls: GatewayTransportCall[] = [];
@@ -33,7 +33,7 @@ function rig(callsMax: number, isMultiplexed = false) {
       search: '',
       isTls: false,
       isMultiplexed,
-      header: (name) => (name === 'content-length' ? String(json.length) : undefined),
+      header: (name) => (hasLength && name === 'content-length' ? String(json.length) : undefined),
       body: body(),
       signal: new AbortController().signal,
       abort: () => {},
@@ -81,6 +81,27 @@ test('on HTTP/2, where waiting saves no memory, large bodies are refused at the 
   expect(budget.requests.waitingBytes).toBe(0);
   expect((await responses[9])?.body).toContain('too many requests');
   expect(budget.total).toBeLessThanOrEqual(budget.ceilingBytes);
+});
+
+test('on HTTP/2, a body of unknown length reserves only what has arrived', async () => {
+  const { budget, put, next } = rig(100, true, false);
+  const responses = Array.from({ length: 10 }, () => put(200_000));
+  await nextIteration();
+  expect(budget.refusals.count('pending-requests')).toBe(0);
+  for (const _ of responses) (await next()).sendUnary(new Uint8Array());
+  await Promise.all(responses);
+  expect(budget.total).toBe(0);
+});
+
+test('unread responses use up the reserve for modest reads', async () => {
+  const { budget, put, next } = rig(100);
+  const response = put(4, '/v3/kv/range');
+  (await next()).sendUnary(encodeRangeResponse({ kvs: [encodeKeyValue({ value: new Uint8Array(MIB) })] }));
+  const { body } = await response;
+  budget.changed(4.5 * MIB);
+  expect(budget.admitsModestRead).toBe(false);
+  for await (const _ of body) await nextIteration();
+  expect(budget.admitsModestRead).toBe(true);
 });
 
 test('calls that share a large response print it a few at a time', async () => {
