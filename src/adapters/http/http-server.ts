@@ -26,6 +26,8 @@ const HEADER_ERRORS: ReadonlySet<string> = new Set(['HPE_HEADER_OVERFLOW', 'ERR_
  */
 const CHUNKING_OVERHEAD_BYTES = 256 * 1024;
 const CHUNKING_FACTOR = 4;
+/** The longest unread body after which a connection stays open. */
+const DISCARDED_BYTES_MAX = 16 * 1024 ** 2;
 
 /** Takes ownership of connections that upgrade to WebSocket. */
 export interface WebSocketHandler {
@@ -138,8 +140,9 @@ export class HttpServer {
       if (this.#isStopping && requests === 1) socket.end();
     });
     out.on('finish', () => {
-      // The connection cannot be reused: the rest of this request's body precedes the next request.
-      if (!message.complete) socket.end();
+      // The rest of the body is discarded. Closing would race with the client's next request, so only a long rest causes it.
+      const isShort = Number(message.headers['content-length']) <= DISCARDED_BYTES_MAX;
+      if (!message.complete && !isShort) socket.end();
     });
     if (before !== undefined) await before;
     if (out.destroyed) return;

@@ -30,14 +30,19 @@ async function serve(
 }
 
 describe('HttpServer', () => {
-  it('discards the rest of a refused body, and so notices that its client has left', async () => {
-    const { url, server } = await serve(async ({ body }) => {
+  it('discards the rest of a refused body, serves the next request, and notices that its client has left', async () => {
+    const { url, server } = await serve(async ({ body, method }) => {
       for await (const _ of body) break;
-      return text(429, 'refused');
+      return method === 'GET' ? text(200, 'next') : text(429, 'refused');
     });
     const socket = net.connect(Number(new URL(url).port), '127.0.0.1');
     socket.write(`POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n${'x'.repeat(1e6)}`);
-    expect(Buffer.concat(await socket.toArray()).toString()).toContain('refused');
+    let received = '';
+    socket.on('data', (chunk) => (received += chunk.toString()));
+    await waitFor(() => expect(received).toContain('refused'), 2);
+    socket.write('GET / HTTP/1.1\r\nHost: a\r\n\r\n');
+    await waitFor(() => expect(received).toContain('next'), 2);
+    socket.end();
     await expect.poll(() => server.connections).toBe(0);
   });
 
