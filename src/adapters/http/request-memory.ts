@@ -1,5 +1,6 @@
 /** Charges one HTTP request to the memory budget: its body while it is received, or its response until it is sent. */
 import type { MemoryBudget, Holder } from '#server/callers/memory-budget.ts';
+import type { SharedBuffers } from '#server/callers/shared-buffers.ts';
 
 export class RequestMemory implements Holder {
   readonly #budget: MemoryBudget;
@@ -7,13 +8,12 @@ export class RequestMemory implements Holder {
   #heldBytes = 0;
   #releasedBytes = 0;
   #uploadBytes = 0;
+  #segments: readonly Uint8Array[] = [];
   #isOver = false;
   pendingBytes = 0;
   isPaused = false;
   /** Set for the response of a large read, before the first changed(): see Holder.admittedBytes. */
   isAdmitted = false;
-  /** Set for any large unary response, before the first changed(). */
-  isLargeResponse = false;
 
   /** `end` aborts the request. It is called when the budget evicts the request. */
   constructor(budget: MemoryBudget, end: () => void) {
@@ -30,6 +30,14 @@ export class RequestMemory implements Holder {
     return this.isAdmitted ? this.#heldBytes : 0;
   }
 
+  get sharedBytes(): number {
+    return this.isAdmitted ? 0 : lengthOf(this.#segments);
+  }
+
+  get printedBytes(): number {
+    return this.isAdmitted ? this.#heldBytes - lengthOf(this.#segments) : 0;
+  }
+
   get releasedBytes(): number {
     return this.#releasedBytes;
   }
@@ -40,8 +48,26 @@ export class RequestMemory implements Holder {
     this.#heldBytes += byBytes;
     if (byBytes < 0) this.#releasedBytes -= byBytes;
     if (this.isAdmitted) this.#budget.admittedChanged(byBytes);
-    else if (this.isLargeResponse) this.#budget.gatewayResponseBytes += byBytes;
     this.#budget.changed(byBytes);
+  }
+
+  /** Holds an encoded response until releaseSegments(). A segment that other calls hold too is counted once. */
+  retain(segments: readonly Uint8Array[]): void {
+    this.#segments = segments;
+    for (const segment of segments) this.#shared.retain(segment);
+    this.changed(lengthOf(segments));
+  }
+
+  releaseSegments(): void {
+    const bytes = lengthOf(this.#segments);
+    for (const segment of this.#segments) this.#shared.release(segment);
+    this.#segments = [];
+    this.#shared.dequeued(bytes);
+    this.changed(-bytes);
+  }
+
+  get #shared(): SharedBuffers {
+    return this.isAdmitted ? this.#budget.sharedAdmitted : this.#budget.shared;
   }
 
   /** Raises the memory use to `bytes` once the budget allows it. Resolves to false if the request must be refused. */
@@ -89,6 +115,7 @@ export class RequestMemory implements Holder {
     this.#endUpload();
     this.#budget.pendingChanged(-this.pendingBytes);
     this.pendingBytes = 0;
+    this.releaseSegments();
     this.changed(-this.#heldBytes);
     this.#isOver = true;
     this.#budget.leave(this);
@@ -98,4 +125,8 @@ export class RequestMemory implements Holder {
     this.over();
     this.#end();
   }
+}
+
+function lengthOf(segments: readonly Uint8Array[]): number {
+  return segments.reduce((sum, { length }) => sum + length, 0);
 }

@@ -25,6 +25,8 @@ export interface Holder {
   readonly heldBytes: number;
   /** The part of heldBytes that is responses of large reads. The budget admitted them, so the ceiling excludes them. */
   readonly admittedBytes?: number;
+  /** The part of admittedBytes that is JSON, which no other holder shares. */
+  readonly printedBytes?: number;
   /** The part of heldBytes that is complete requests without a response. */
   readonly pendingBytes?: number;
   /** The part of heldBytes that is the streams of those requests. The budget reads it only at its checks. */
@@ -90,8 +92,6 @@ interface Progress {
 export class MemoryBudget {
   /** Called after every TURNOVER_BYTES of garbage. */
   onTurnover: (() => void) | undefined;
-  /** The gateway's large responses that are not admitted, because they may be of a single key. */
-  gatewayResponseBytes = 0;
   readonly pool: ClientPool;
   readonly requests: RequestGate;
   /** The buffers of admitted responses, and those of all other messages. */
@@ -158,7 +158,7 @@ export class MemoryBudget {
   get admitsModestRead(): boolean {
     const { clientBytes, max } = this;
     const reserveBytes = max * MODEST_SHARE;
-    const responseBytes = clientBytes - this.unadmittedBytes + this.gatewayResponseBytes;
+    const responseBytes = clientBytes - this.unadmittedBytes;
     return clientBytes <= max || (responseBytes <= reserveBytes && clientBytes <= this.ceilingBytes + reserveBytes);
   }
 
@@ -276,12 +276,20 @@ export class MemoryBudget {
   }
 
   /** The holders of a shared buffer are each charged a part of it. */
-  #useOf({ heldBytes, admittedBytes = 0, pendingBytes = 0, waitingBytes = 0, sharedBytes = 0 }: Holder): Use {
+  #useOf(holder: Holder): Use {
+    const {
+      heldBytes,
+      admittedBytes = 0,
+      printedBytes = 0,
+      pendingBytes = 0,
+      waitingBytes = 0,
+      sharedBytes = 0,
+    } = holder;
     const pending = pendingBytes + waitingBytes;
     return {
       pending,
       waiting: waitingBytes,
-      admitted: admittedBytes * (1 - this.sharedAdmitted.duplicateShare),
+      admitted: admittedBytes - (admittedBytes - printedBytes) * this.sharedAdmitted.duplicateShare,
       unadmitted: heldBytes - pending - admittedBytes - sharedBytes * this.shared.duplicateShare,
     };
   }

@@ -1,18 +1,12 @@
 /** One gateway call. To the dispatcher it looks like a call from a gRPC transport. */
 import type { HttpRequest } from '../http-message.ts';
-import type { GatewayCalls, GatewayReceiver, GatewayTransportCall } from './ports.ts';
+import type { GatewayCalls, GatewayReceiver, GatewayTransportCall, ResponseMessage } from './ports.ts';
 import { InvalidArgument, StatusError, type Status } from './status.ts';
 
 /** The receiver is notified when the backlog falls to this size, as with the gRPC transports. */
 const DRAIN_MARK_BYTES = 64 * 1024;
 const METADATA_PREFIX = 'grpc-metadata-';
 const PERMANENT_PREFIX = 'grpcgateway-';
-
-/** Its segments are joined only when it is printed, because other calls may share them. */
-export interface ResponseMessage {
-  readonly segments: readonly Uint8Array[];
-  readonly length: number;
-}
 
 export class GatewayCall implements GatewayTransportCall {
   /** Has no common name: as in etcd, a client certificate does not authenticate a gateway call. */
@@ -105,8 +99,9 @@ export class GatewayCall implements GatewayTransportCall {
     if (this.#status === undefined) this.#end({ code, message });
   }
 
-  sendUnary(message: Parameters<GatewayTransportCall['sendUnary']>[0]): void {
-    this.#push('segments' in message ? message.segments : [message]);
+  sendUnary(message: Uint8Array | ResponseMessage): void {
+    if ('segments' in message) this.#push(message.segments, message.isOwn);
+    else this.#push([message]);
     this.sendStatus(0, '');
   }
 
@@ -119,9 +114,9 @@ export class GatewayCall implements GatewayTransportCall {
     this.#wake();
   }
 
-  #push(segments: readonly Uint8Array[]): void {
+  #push(segments: readonly Uint8Array[], isOwn = false): void {
     if (this.#status !== undefined) return;
-    const message = { segments, length: segments.reduce((sum, { length }) => sum + length, 0) };
+    const message = { segments, isOwn, length: segments.reduce((sum, { length }) => sum + length, 0) };
     this.#messages.push(message);
     this.#backlogBytes += message.length;
     this.#wake();

@@ -10,11 +10,11 @@ import { TIMER_MS_MAX } from '#core/ports/clock.ts';
 import { RequestMemory } from '../request-memory.ts';
 import { goJson, type HttpRequest, type HttpResponse } from '../http-message.ts';
 import { Semaphore } from '#server/semaphore.ts';
-import { GatewayCall, type ResponseMessage } from './gateway-call.ts';
+import { GatewayCall } from './gateway-call.ts';
 import { GrowingBuffer } from '#server/callers/growing-buffer.ts';
 import { JsonScanner, JsonSyntaxError } from './json-scanner.ts';
 import { GATEWAY_PATHS } from './paths.ts';
-import type { GatewayCalls, GatewayReceiver } from './ports.ts';
+import type { GatewayCalls, GatewayReceiver, ResponseMessage } from './ports.ts';
 import { PRINTED_COPIES, PrintGate } from './print-gate.ts';
 import { decodeRequest, RequestError } from './request-decoder.ts';
 import { ResponsePrinter, type TimeSlices } from './response-printer.ts';
@@ -143,18 +143,18 @@ export class JsonGateway {
     const held = new RequestMemory(this.#held, () => request.abort());
     let body: HttpResponse['body'] | undefined;
     try {
-      // The limit on a body exceeds the size of any one key with its value.
-      held.isAdmitted = route.path === KVService.methods.Range.path && message.length > this.bodyBytesMax;
-      // The client of a write must learn that it was applied.
-      if (held.isAdmitted) this.#held.checkResponse(message.length * (1 + PRINTED_COPIES), 'gateway');
+      // Any one key is within the limit on a body. The client of a write must learn that it was applied.
+      const mayRefuse = route.path === KVService.methods.Range.path && message.length > this.bodyBytesMax;
+      if (mayRefuse) this.#held.checkResponse(message.length * (1 + PRINTED_COPIES), 'gateway');
       const isLarge = message.length > SMALL_RESPONSE_BYTES;
-      held.isLargeResponse = isLarge;
-      held.changed(message.length);
+      held.isAdmitted = isLarge && message.isOwn === true;
+      held.retain(message.segments);
       if (isLarge && !(await this.#printGate.reserve(held, message.length, request.signal))) return errorResponse(GONE);
       // Printing may take many checks of the budget, and the client has nothing to read meanwhile.
       held.isPaused = true;
       const segments = await unaryPrinter.printInSlices(route.response, joined(message), new EventLoopSlices());
       held.isPaused = false;
+      held.releaseSegments();
       const chars = segments.reduce((sum, segment) => sum + segment.length, 0);
       body = chars <= SHORT_RESPONSE_CHARS ? segments.join('') : inChunks(segments, held);
       held.changed(chars - held.heldBytes);

@@ -1,5 +1,13 @@
 /** The gateway's view of the RPC dispatcher, which also handles the calls of the gRPC transports. */
 
+/** Its segments are joined only when it is printed, because other calls may share them. */
+export interface ResponseMessage {
+  readonly segments: readonly Uint8Array[];
+  readonly length: number;
+  /** Whether a read has produced the segments, as in BufferList. */
+  readonly isOwn?: boolean;
+}
+
 /** The gateway's side of a call. Mirrors TransportCall in src/adapters/rpc/transport.ts. */
 export interface GatewayTransportCall {
   readonly peer: { readonly address: string; readonly isTls: boolean; readonly commonName: string | undefined };
@@ -9,7 +17,7 @@ export interface GatewayTransportCall {
   sendMessage(head: Uint8Array, tail?: Uint8Array): void;
   sendSegments(message: { readonly segments: readonly Uint8Array[] }): void;
   sendStatus(code: number, message: string): void;
-  sendUnary(message: Uint8Array | { readonly segments: readonly Uint8Array[]; readonly length: number }): void;
+  sendUnary(message: Uint8Array | ResponseMessage): void;
   pauseReading(): void;
   resumeReading(): void;
 }

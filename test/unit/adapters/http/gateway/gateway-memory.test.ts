@@ -50,6 +50,11 @@ function rig(callsMax: number, isMultiplexed = false, hasLength = true) {
   return { clock, budget, put, next };
 }
 
+function rangeOf(valueBytes: number) {
+  const encoded = encodeRangeResponse({ kvs: [encodeKeyValue({ value: new Uint8Array(valueBytes) })] });
+  return { segments: [encoded], length: encoded.length, isOwn: true };
+}
+
 test('a call that has waited for a slot leaves no abort signal behind', async () => {
   const { put, next } = rig(1);
   const count = (): number => queryObjects(AbortSignal, { format: 'count' });
@@ -96,7 +101,7 @@ test('on HTTP/2, a body of unknown length reserves only what has arrived', async
 test('unread responses use up the reserve for modest reads', async () => {
   const { budget, put, next } = rig(100);
   const response = put(4, '/v3/kv/range');
-  (await next()).sendUnary(encodeRangeResponse({ kvs: [encodeKeyValue({ value: new Uint8Array(MIB) })] }));
+  (await next()).sendUnary(rangeOf(MIB));
   const { body } = await response;
   budget.changed(4.5 * MIB);
   expect(budget.admitsModestRead).toBe(false);
@@ -120,6 +125,22 @@ test('calls that share a large response print it a few at a time', async () => {
   expect(unreadMax).toBeLessThan(5);
   expect(budget.total).toBe(0);
 });
+
+test.each([true, false])(
+  'a shared response is counted once, and its stalled readers are evicted (isOwn: %s)',
+  async (isOwn) => {
+    const { budget, clock, put, next } = rig(100);
+    const message = { ...rangeOf(MIB), isOwn };
+    const responses = Array.from({ length: 40 }, () => put(4, '/v3/kv/range'));
+    for (const _ of responses) (await next()).sendUnary(message);
+    await responses[2];
+    expect(budget.total).toBeLessThan(8 * MIB);
+    clock.advance(3000);
+    expect(budget.refusals.count('memory')).toBeGreaterThan(0);
+    for (const response of responses) for await (const _ of (await response).body) await nextIteration();
+    expect(budget.total).toBe(0);
+  },
+);
 
 test('a response is refused if it does not fit into the memory as JSON', async () => {
   const { put, next } = rig(1);
