@@ -7,6 +7,7 @@ import type { SecureContext } from 'node:tls';
 
 export const OK = 'OK';
 export const DISCONNECTED = 'disconnected';
+export const RETRY_MS = 500;
 /** As after the first round trips of etcd's Go client. */
 const WINDOW_BYTES = 4 * 1024 ** 2;
 /** A slow client reads four times as fast as docs/limits.md requires. */
@@ -94,9 +95,5 @@ export class GatewayConnection {
       });
       call.on('error', () => resolve(DISCONNECTED)).end(body);
     });
-  }
-
-  close(): void {
-    this.#agent.destroy();
   }
 }

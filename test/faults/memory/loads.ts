@@ -5,11 +5,11 @@ import type { SeededRandom } from '#core/base/random.ts';
 import { encodePutRequest, encodeRangeRequest, encodeWatchRequest } from '#core/gen/rpc.ts';
 import { KVService, MaintenanceService, WatchService } from '#core/gen/services.ts';
 import { pick } from '../../support/pick.ts';
-import { frame, type GatewayConnection, type GrpcConnection, OK } from './clients.ts';
+import { frame, RETRY_MS, type GrpcConnection, OK } from './clients.ts';
+import type { GatewayLoad } from './gateway-thread.ts';
 
 export const PUT: string = KVService.methods.Put.path;
 export const RANGE: string = KVService.methods.Range.path;
-const RETRY_MS = 500;
 const VALUE = randomBytes(1e6);
 
 /** The keys that exist before the loads begin: their prefix, their number, and the size of their values. */
@@ -25,7 +25,7 @@ export interface LoadContext {
   readonly isOver: () => boolean;
   /** Each connects to some member. The round closes the connections. */
   readonly connect: (isSlow?: boolean) => GrpcConnection;
-  readonly connectGateway: () => GatewayConnection;
+  readonly loadGateway: (load: GatewayLoad) => Promise<void>;
   readonly record: (status: string) => void;
 }
 
@@ -117,10 +117,7 @@ export const LOADS = {
     ] as const;
     const [path, request] = pick(context.random, calls);
     const body = Buffer.from(JSON.stringify(request));
-    return times(150, () => {
-      const connection = context.connectGateway();
-      return repeat(context, () => connection.call(path, body));
-    });
+    return context.loadGateway({ clients: 150, path, body });
   },
   snapshots: (context) => callers(context, 3, 1, MaintenanceService.methods.Snapshot.path, frame(new Uint8Array())),
 } satisfies Record<string, (context: LoadContext) => Promise<void>>;

@@ -1,7 +1,9 @@
 /** One round of the memory campaign: a random mix of loads and faults on members with a memory limit. */
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
+import { Worker } from 'node:worker_threads';
 import { SeededRandom } from '#core/base/random.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import { FaultyDisks, faultyDisksUnavailable } from '../../support/faulty-disk.ts';
@@ -9,7 +11,7 @@ import { pick } from '../../support/pick.ts';
 import type { ClusterMember } from '../../support/test-cluster.ts';
 import { eventually } from '../../support/until.ts';
 import type { FaultType, Round } from '../campaign.ts';
-import { DISCONNECTED, GatewayConnection, GrpcConnection, OK, type Target } from './clients.ts';
+import { DISCONNECTED, GrpcConnection, OK, type Target } from './clients.ts';
 import { anonymousBytes, LimitedCluster } from './cluster.ts';
 import { DATA, getOf, type LoadContext, type LoadName, LOADS, PUT, putOf, RANGE } from './loads.ts';
 
@@ -89,8 +91,7 @@ export class MemoryFaults implements FaultType {
       const flags = [...FLAGS, ...backup];
       const memoryBytes = memoryMib * MIB;
       cluster = await LimitedCluster.launch({ members, memoryBytes, flags, logDir: round.directory, tls, disks });
-      const secureContext = authority && createSecureContext({ ca: authority.cert });
-      const trial = new Trial(round, plan, cluster, disks, secureContext);
+      const trial = new Trial(round, plan, cluster, disks, authority?.cert);
       return `${title}: ${await trial.run(this.#options)}`;
     } finally {
       await cluster?.stop();
@@ -105,6 +106,7 @@ class Trial {
   readonly #plan: Plan;
   readonly #cluster: LimitedCluster;
   readonly #disks: FaultyDisks | undefined;
+  readonly #ca: string | undefined;
   readonly #secureContext: Target['secureContext'];
   readonly #connections: { close(): void }[] = [];
   /** By load and status. */
@@ -124,13 +126,14 @@ class Trial {
     plan: Plan,
     cluster: LimitedCluster,
     disks: FaultyDisks | undefined,
-    secureContext: Target['secureContext'],
+    ca: string | undefined,
   ) {
     this.#round = round;
     this.#plan = plan;
     this.#cluster = cluster;
     this.#disks = disks;
-    this.#secureContext = secureContext;
+    this.#ca = ca;
+    this.#secureContext = ca === undefined ? undefined : createSecureContext({ ca });
   }
 
   async run({ loadMs, isTimed = true }: MemoryOptions): Promise<string> {
@@ -207,14 +210,20 @@ class Trial {
     const member = pick(random, members);
     const target = this.#targetOf(member);
     this.#round.note(`${name} on ${member.name}`);
+    const record = (status: string): void => {
+      if (status === DISCONNECTED && !this.#isOver) this.#disconnecting.add(member);
+      this.#record(name, status, REFUSAL.test(status) || status === DISCONNECTED);
+    };
     return {
       random,
+      record,
       isOver: () => this.#isOver,
       connect: (isSlow) => this.#own(new GrpcConnection(target, isSlow)),
-      connectGateway: () => this.#own(new GatewayConnection(target)),
-      record: (status) => {
-        if (status === DISCONNECTED && !this.#isOver) this.#disconnecting.add(member);
-        this.#record(name, status, REFUSAL.test(status) || status === DISCONNECTED);
+      loadGateway: async (load) => {
+        const workerData = { ...load, url: target.url, ca: this.#ca };
+        const thread = new Worker(new URL('gateway-thread.ts', import.meta.url), { workerData }).on('message', record);
+        this.#own({ close: () => void thread.terminate() });
+        await once(thread, 'exit');
       },
     };
   }
