@@ -3,8 +3,10 @@
  * `FREEZE_SECONDS=60 npm test -- test/integration/storage/disk-stall` holds it for a minute.
  */
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, it, type ExpectStatic, type TestContext } from 'vitest';
+import { PEERS_CODEC } from '#member/bootstrap/repair/known-peers.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { FaultyDisks, faultyDisksUnavailable } from '../../support/faulty-disk.ts';
 import { http, type HttpResponse } from '../../support/http.ts';
@@ -109,6 +111,7 @@ describe.skipIf(lacks(faultyDisksUnavailable))('disk faults', () => {
       const added = await gateway(leader, 'cluster/member/add', { peerURLs: [peerUrl], isLearner: true });
       expect(added.status).toBe(200);
       const learner = await cluster.join('quorate', peerUrl, disks.dataDir);
+      await untilMarkersWritten(cluster);
       const { raftTerm } = await leader.client.status();
       const waiters = async (): Promise<number> =>
         (await leader.client.range({ key: 'l/', range_end: 'l0' })).kvs.length;
@@ -221,7 +224,19 @@ async function start(
     },
   );
   context.onTestFinished(() => cluster.stop());
+  if (members > 1) await untilMarkersWritten(cluster);
   return { cluster, disks };
+}
+
+/** Soon after a start or a membership change, the main thread writes these files. A hung disk would block it. */
+async function untilMarkersWritten({ members }: TestCluster): Promise<void> {
+  for (const { name, server, client } of members) {
+    const read = (file: string): string => readFileSync(join(server.dataDir, 'member', file), 'utf8');
+    const knownPeers = (): number | undefined => PEERS_CODEC.decode(read('peers'), '')?.members.length;
+    await until(`the markers of ${name}`, () => read('agreement') !== '' && knownPeers() === members.length);
+    // A response shows that the sync after the rename has ended too.
+    await client.status();
+  }
 }
 
 function write(context: TestContext, prefix: string, members: readonly ClusterMember[]): Writer {
