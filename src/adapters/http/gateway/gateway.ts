@@ -4,7 +4,7 @@
  */
 import { EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import { JSON_METHODS } from '#core/gen/json-schema.ts';
-import { ALL_SERVICES, KVService } from '#core/gen/services.ts';
+import { ALL_SERVICES } from '#core/gen/services.ts';
 import { SMALL_RESPONSE_BYTES, type MemoryBudget } from '#server/callers/memory-budget.ts';
 import { TIMER_MS_MAX } from '#core/ports/clock.ts';
 import { RequestMemory } from '../request-memory.ts';
@@ -144,7 +144,7 @@ export class JsonGateway {
     let body: HttpResponse['body'] | undefined;
     try {
       // Any one key is within the limit on a body. The client of a write must learn that it was applied.
-      const mayRefuse = route.path === KVService.methods.Range.path && message.length > this.bodyBytesMax;
+      const mayRefuse = message.isOwn === true && message.length > this.bodyBytesMax;
       if (mayRefuse) this.#held.checkResponse(message.length * (1 + PRINTED_COPIES), 'gateway');
       const isLarge = message.length > SMALL_RESPONSE_BYTES;
       held.isAdmitted = isLarge && message.isOwn === true;

@@ -62,9 +62,9 @@ export class WebSocketGateway {
     const request = this.#requestOf(message, client, gone.signal, held);
     try {
       const { body, onProgress } = await this.#gateway.handle(request);
-      for await (const line of linesOf(body)) {
+      for await (const fragment of fragmentsOf(body)) {
         if (gone.signal.aborted) break;
-        await send(client, line, onProgress);
+        await send(client, fragment, onProgress);
       }
       client.close();
     } catch {
@@ -138,25 +138,37 @@ async function* firstValue(parts: AsyncIterable<Uint8Array>, bytesMax: number): 
   }
 }
 
-/** Splits the body into lines and skips empty ones. */
-async function* linesOf(body: HttpResponse['body']): AsyncGenerator<string> {
-  let rest = '';
-  const parts = typeof body === 'string' || body instanceof Uint8Array ? [Buffer.from(body).toString()] : body;
-  for await (const part of parts) {
-    const lines = (rest + part).split('\n');
-    rest = lines.pop() ?? '';
-    for (const line of lines) if (line !== '') yield line;
-  }
-  if (rest !== '') yield rest;
+interface Fragment {
+  readonly text: string;
+  readonly endsLine: boolean;
 }
 
-/** Resolves when the line is written to the socket or the client is gone. */
-async function send(client: WebSocket, line: string, onProgress: HttpResponse['onProgress']): Promise<void> {
-  const bytes = Buffer.from(line);
+/** Splits the body at line ends. It never joins parts: the memory budget counts a part only until the next is taken. */
+async function* fragmentsOf(body: HttpResponse['body']): AsyncGenerator<Fragment> {
+  const parts = typeof body === 'string' || body instanceof Uint8Array ? [`${Buffer.from(body).toString()}\n`] : body;
+  let isInLine = false;
+  for await (const part of parts) {
+    const texts = part.split('\n');
+    for (const [at, text] of texts.entries()) {
+      if (text === '' && !isInLine) continue;
+      isInLine = at === texts.length - 1;
+      yield { text, endsLine: !isInLine };
+    }
+  }
+  if (isInLine) yield { text: '', endsLine: true };
+}
+
+/** Resolves when the fragment is written to the socket or the client is gone. */
+async function send(
+  client: WebSocket,
+  { text, endsLine }: Fragment,
+  onProgress: HttpResponse['onProgress'],
+): Promise<void> {
+  const bytes = Buffer.from(text);
   let leftBytes = bytes.length;
-  for (const piece of piecesOf(bytes, onProgress)) {
+  for (const piece of text === '' ? [bytes] : piecesOf(bytes, onProgress)) {
     if (client.readyState !== client.OPEN) return;
     leftBytes -= piece.length;
-    await new Promise((resolve) => client.send(piece, { binary: false, fin: leftBytes === 0 }, resolve));
+    await new Promise((resolve) => client.send(piece, { binary: false, fin: endsLine && leftBytes === 0 }, resolve));
   }
 }

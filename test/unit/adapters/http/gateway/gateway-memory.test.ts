@@ -1,8 +1,13 @@
 /** What gateway calls keep in memory. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo, Socket } from 'node:net';
 import { queryObjects } from 'node:v8';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { WebSocket } from 'ws';
 import { JsonGateway } from '#adapters/http/gateway/gateway.ts';
 import type { GatewayTransportCall } from '#adapters/http/gateway/ports.ts';
+import { WebSocketGateway } from '#adapters/http/gateway/web-socket.ts';
 import { piecesOf, type HttpResponse } from '#adapters/http/http-message.ts';
 import { encodeEvent, encodeKeyValue } from '#core/gen/mvccpb.ts';
 import { encodeRangeResponse, encodeWatchResponse } from '#core/gen/rpc.ts';
@@ -12,9 +17,9 @@ import { ManualClock } from '../../../../support/manual-clock.ts';
 const MIB = 1024 ** 2;
 const nextIteration = (): Promise<void> => new Promise(setImmediate);
 
-function rig(callsMax: number, isMultiplexed = false, hasLength = true) {
+function rig(callsMax: number, isMultiplexed = false, hasLength = true, poolBytes = 16 * MIB) {
   const clock = new ManualClock();
-  const budget = new MemoryBudget(clock, 4 * MIB, undefined, 16 * MIB);
+  const budget = new MemoryBudget(clock, 4 * MIB, undefined, poolBytes);
   const calls: GatewayTransportCall[] = [];
   const open = (_: string, call: GatewayTransportCall) => {
     calls.push(call);
@@ -47,7 +52,7 @@ function rig(callsMax: number, isMultiplexed = false, hasLength = true) {
       clock.advance(5);
     }
   };
-  return { clock, budget, put, next };
+  return { clock, budget, gateway, put, next };
 }
 
 function rangeOf(valueBytes: number) {
@@ -142,12 +147,37 @@ test.each([true, false])(
   },
 );
 
-test('a response is refused if it does not fit into the memory as JSON', async () => {
-  const { put, next } = rig(1);
-  const response = put(4, '/v3/kv/range');
-  (await next()).sendUnary({ segments: [new Uint8Array(5 * MIB)], length: 5 * MIB });
-  expect(await response).toMatchObject({ status: 429, body: expect.stringContaining('does not fit') });
+test('a response is counted until a WebSocket client has read it, and arrives as one message', async () => {
+  const { budget, gateway, next } = rig(1, false, true, Infinity);
+  const sockets = new WebSocketGateway(gateway, budget);
+  const server = createServer().listen(0, '127.0.0.1');
+  server.on('upgrade', (message, socket, head) => sockets.accept(message, socket as Socket, head));
+  await once(server, 'listening');
+  const client = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/v3/kv/range`);
+  onTestFinished(() => {
+    client.terminate();
+    server.close();
+  });
+  let heldBytes = 0;
+  client.on('upgrade', ({ socket }) => client.on('open', () => socket.once('data', () => (heldBytes = budget.total))));
+  await once(client, 'open');
+  client.send('{}');
+  (await next()).sendUnary(rangeOf(24 * MIB));
+  const [message] = await once(client, 'message');
+  expect(heldBytes).toBeGreaterThan(16 * MIB);
+  expect(JSON.parse(String(message)).kvs[0].value.length).toBe(32 * MIB);
+  await expect.poll(() => budget.total).toBe(0);
 });
+
+test.each(['/v3/kv/range', '/v3/kv/txn'])(
+  'a read through %s is refused if it does not fit into the memory as JSON',
+  async (path) => {
+    const { put, next } = rig(1);
+    const response = put(4, path);
+    (await next()).sendUnary({ segments: [new Uint8Array(5 * MIB)], length: 5 * MIB, isOwn: true });
+    expect(await response).toMatchObject({ status: 429, body: expect.stringContaining('does not fit') });
+  },
+);
 
 test.each(['/v3/watch', '/v3/kv/range'])(
   'a client of %s is evicted only once it stops reading a large value',
