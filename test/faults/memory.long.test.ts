@@ -12,7 +12,7 @@ beforeEach(({ skip }) => {
   skip(lacks(optional(memoryLimitsUnavailable)));
 });
 
-test.for(ROUNDS > 0 ? [] : ['large-writes,bulk-load', 'large-gets,gateway'])(
+test.for(ROUNDS > 0 ? [] : ['large-writes,bulk-load', 'large-gets,gateway', 'batched-gets'])(
   'a member with 256 MiB survives the loads %s',
   { timeout: 300_000 },
   async (loads) => {

@@ -68,15 +68,25 @@ export function applyTxn(
 /**
  * Serves a read-only txn from the store, without going through the log. Only for txns of single keys: it never pauses.
  */
-export function readOnlyTxn(store: MvccStore, request: TxnRequest): TxnResponseInit {
+export function readOnlyTxn(store: MvccStore, request: TxnRequest): TxnResponseInit;
+/** Returns undefined if operations remain after more than `bytesMax` have been read. */
+export function readOnlyTxn(store: MvccStore, request: TxnRequest, bytesMax: number): TxnResponseInit | undefined;
+export function readOnlyTxn(store: MvccStore, request: TxnRequest, bytesMax = Infinity): TxnResponseInit | undefined {
   const revision = store.currentRev;
   const { totals } = store;
   const rangesBefore = totals.ranges;
   const succeeded = allHold(request.compare, store);
-  const responses = readQueries(store, request, succeeded).map((query) => {
+  const responses: ResponseOpInit[] = [];
+  let bytes = 0;
+  for (const query of readQueries(store, request, succeeded)) {
+    if (bytes > bytesMax) {
+      totals.ranges = rangesBefore;
+      return undefined;
+    }
     const { kvs, count, more } = store.range(query);
-    return { responseRange: { header: { revision }, kvs, count, more } };
-  });
+    for (const kv of kvs) bytes += kv.length;
+    responses.push({ responseRange: { header: { revision }, kvs, count, more } });
+  }
   if (totals.ranges - rangesBefore > 1) totals.txns++;
   return { header: { revision }, succeeded, responses };
 }

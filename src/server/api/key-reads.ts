@@ -53,7 +53,7 @@ export class KeyReads {
   }
 
   /** Rejects with TooManyRequests, with Canceled once the caller is gone, or with the error of `read`. */
-  retry(caller: Caller, read: () => Uint8Array): Promise<Uint8Array[]> {
+  retry(caller: Caller, read: () => Uint8Array | undefined): Promise<Uint8Array[] | undefined> {
     return this.#slot.run(caller, async () => {
       this.#waiting = caller;
       while (!this.#fits() && !caller.cancelled && !this.#jobs.isStopped) await this.#jobs.pause();
@@ -61,6 +61,7 @@ export class KeyReads {
       if (caller.cancelled) throw contextCanceled();
       if (this.#jobs.isStopped) throw etcdError('Stopped');
       const response = read();
+      if (response === undefined) return undefined;
       this.#count(response.length);
       return [response];
     });

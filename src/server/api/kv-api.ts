@@ -12,6 +12,7 @@ import { RangeResponseJob } from '#core/apply/range-response-job.ts';
 import { rangeResult, RangeResponseBuilder } from '#core/apply/range-response-builder.ts';
 import { isSerializableTxn } from '#core/apply/txn-kind.ts';
 import { validateDeleteRange, validatePut, validateRange, validateTxn } from '#core/apply/validate.ts';
+import { assert } from '#core/base/assert.ts';
 import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import { AlarmType, encodeTxnResponse } from '#core/gen/rpc.ts';
 import type { CompactionResponseInit, PutResponseInit, RangeRequest, TxnRequest } from '#core/gen/rpc.ts';
@@ -29,6 +30,9 @@ import { rangeStream } from './range-stream.ts';
 import { planRange, planTxn, type RangePlan, type ReadPlan } from './read-plan.ts';
 import { SharedRanges, type OnBegun, type ReadRange } from './shared-ranges.ts';
 import { TxnResponseJob, encodeTxnResult } from './txn-response-job.ts';
+
+/** A larger txn of single keys is read like a range, so that the memory budget can delay or refuse it. */
+const KEY_TXN_BYTES_MAX = 1024 ** 2;
 
 /** Attempts at kube-apiserver's compaction txn, because other writes may raise NOSPACE again before it applies. */
 const MARK_ATTEMPTS = 5;
@@ -192,6 +196,7 @@ export class KvApi {
       case 'key':
       case 'keyTxn': {
         const response = this.#readKeys(plan);
+        if (response === undefined) return this.#readInSlices(caller, plan);
         if (this.#keyReads.admit(caller, response.length)) return [response];
         return this.#readKeysLater(caller, plan);
       }
@@ -210,17 +215,27 @@ export class KvApi {
     }
   }
 
-  #readKeys(plan: ReadPlan): Uint8Array {
+  /** For a txn of single keys that has turned out to be large. */
+  #readInSlices(caller: Caller, plan: ReadPlan): Uint8Array[] | Promise<Uint8Array[]> {
+    assert(plan.kind === 'keyTxn', 'only a txn can be too large');
+    return this.#execute(caller, { ...plan, kind: 'rangeTxn' });
+  }
+
+  /** Returns undefined for a txn that exceeds KEY_TXN_BYTES_MAX. */
+  #readKeys(plan: ReadPlan): Uint8Array | undefined {
     const { store } = this.#deps;
-    if (!('permitted' in plan)) return encodeTxnResponse(this.#core.withHeader(readOnlyTxn(store, plan.request)));
+    if (!('permitted' in plan)) {
+      const read = readOnlyTxn(store, plan.request, KEY_TXN_BYTES_MAX);
+      return read && encodeTxnResponse(this.#core.withHeader(read));
+    }
     const response = this.#singleKeyResponse;
     response.begin(this.#core.header(store.currentRev));
     return response.finish(store.range(plan.request, response));
   }
 
   /** A method of its own, so that the closure cannot retain the dropped response. */
-  #readKeysLater(caller: Caller, plan: ReadPlan): Promise<Uint8Array[]> {
-    return this.#keyReads.retry(caller, () => this.#readKeys(plan));
+  async #readKeysLater(caller: Caller, plan: ReadPlan): Promise<Uint8Array[]> {
+    return (await this.#keyReads.retry(caller, () => this.#readKeys(plan))) ?? this.#readInSlices(caller, plan);
   }
 
   async #rangeResponse(scan: Promise<ReadRange>): Promise<Uint8Array[]> {

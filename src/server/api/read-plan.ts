@@ -19,7 +19,7 @@ export interface RangePlan {
 }
 
 /**
- * - `keyTxn`: only single keys, read synchronously.
+ * - `keyTxn`: only single keys, read synchronously. With large values it becomes a `rangeTxn`.
  * - `rangeTxn`: read on this thread, in slices, all at one revision.
  */
 export interface TxnPlan {

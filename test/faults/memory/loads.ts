@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SeededRandom } from '#core/base/random.ts';
-import { encodePutRequest, encodeRangeRequest, encodeWatchRequest } from '#core/gen/rpc.ts';
+import { encodePutRequest, encodeRangeRequest, encodeTxnRequest, encodeWatchRequest } from '#core/gen/rpc.ts';
 import { KVService, MaintenanceService, WatchService } from '#core/gen/services.ts';
 import { pick } from '../../support/pick.ts';
 import { frame, RETRY_MS, type GrpcConnection, OK } from './clients.ts';
@@ -96,6 +96,13 @@ export const LOADS = {
   'small-writes': (context) => callers(context, 20, 200, PUT, putOf('lease', pick(context.random, [300, 10_000]))),
   'large-gets': (context) => callers(context, pick(context.random, [100, 600]), 1, RANGE, getOf('large/0')),
   'many-gets': (context) => callers(context, 4, 1500, RANGE, getOf('medium/0')),
+  'batched-gets': (context) => {
+    const gets = (length: number): Promise<void> => {
+      const success = Array.from({ length }, (_, at) => ({ requestRange: { key: Buffer.from(`large/${at % 8}`) } }));
+      return callers(context, 10, 1, KVService.methods.Txn.path, frame(encodeTxnRequest({ success })));
+    };
+    return times(2, (at) => gets(at === 0 ? 8 : 128));
+  },
   lists: (context) => callers(context, 100, 2, RANGE, listOf(pick(context.random, ['pods/', 'large/']))),
   'list-all': (context) =>
     callers(context, 2, 1, RANGE, frame(encodeRangeRequest({ key: Buffer.of(0), rangeEnd: Buffer.of(0) }))),
