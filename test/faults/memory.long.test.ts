@@ -12,7 +12,7 @@ beforeEach(({ skip }) => {
   skip(lacks(optional(memoryLimitsUnavailable)));
 });
 
-test.for(ROUNDS > 0 ? [] : ['large-writes,bulk-load', 'large-gets,gateway', 'batched-gets'])(
+test.for(ROUNDS > 0 ? [] : ['large-writes,bulk-load', 'large-gets,gateway', 'batched-gets', 'cleanup'])(
   'a member with 256 MiB survives the loads %s',
   { timeout: 300_000 },
   async (loads) => {
@@ -20,7 +20,7 @@ test.for(ROUNDS > 0 ? [] : ['large-writes,bulk-load', 'large-gets,gateway', 'bat
       memoryMib: 256,
       members: 1,
       only: loads.split(','),
-      loadMs: 6000,
+      loadMs: loads === 'cleanup' ? 15_000 : 6000,
       isTimed: false,
     });
     expect(await runCampaign(faults, { seed: 1, rounds: 1, print: console.info })).toEqual([]);

@@ -56,6 +56,8 @@ export class SortedSelection implements Selection, RemainingWork {
   #at = 0;
   /** Has the KeyValues of #selected, under their indexes, where they are sorted by value. */
   #values: ValueOrder | undefined;
+  /** The size of `kvs`. */
+  #keptBytes = 0;
   #sort: SlicedSort<number> | undefined;
 
   constructor(query: RangeQuery, visitor: ValueVisitor | undefined) {
@@ -69,7 +71,7 @@ export class SortedSelection implements Selection, RemainingWork {
   }
 
   get heldBytes(): number {
-    return this.#selected.length * SELECTED_BYTES + (this.#values?.bytes ?? 0);
+    return this.#selected.length * SELECTED_BYTES + (this.#values?.bytes ?? this.#keptBytes);
   }
 
   get isDone(): boolean {
@@ -192,6 +194,7 @@ export class SortedSelection implements Selection, RemainingWork {
 
   /** Bytes from #values stay valid. Bytes from the reader must be copied, because it may reuse its memory. */
   #keep(kv: Uint8Array): void {
+    this.#keptBytes += kv.length;
     this.kvs.push(this.#values === undefined ? copyBytes(kv) : kv);
   }
 }

@@ -15,6 +15,8 @@ export const ROUND_ROWS_MAX = 1000;
 const ROUND_BYTES_MAX = 4 << 20;
 /** Bounds the memory of a round in which every event matches many groups. */
 const ROUND_REFERENCES_MAX = 50_000;
+/** Bounds the events of a round together with their previous values, which ROUND_BYTES_MAX does not count. */
+const ROUND_WITH_PREV_BYTES_MAX = 2 * ROUND_BYTES_MAX;
 /** Checking this many watchers counts as one unit of work. */
 const WATCHERS_SEEN_PER_UNIT = 64;
 
@@ -174,18 +176,31 @@ export class CatchUp {
     return false;
   }
 
-  /** Matches events to groups. `to` is the first revision not covered; it is lowered if there are too many references. */
+  /** For a round that starts at `from`: the first revision at which each group needs previous values. */
+  #prevWantedFrom(from: number): Map<RangeGroup, number> {
+    const revisions = new Map<RangeGroup, number>();
+    for (const { variant, group, nextRev } of this.#registry.unsynced) {
+      if ((variant & PREV_KV) === 0 || group === undefined || nextRev < from) continue;
+      revisions.set(group, Math.min(nextRev, revisions.get(group) ?? Infinity));
+    }
+    return revisions;
+  }
+
+  /** Matches events to groups. `to` is the first revision not covered; it is lowered if the round is too large. */
   #match(chunk: HistoryChunk, from: number, currentRev: number): { matches: Match[]; to: number } {
     const matches: Match[] = [];
     const to = Math.min(chunk.nextRev, currentRev + 1);
     let references = 0;
+    let bytes = 0;
     let last = from;
     const { fieldOf } = chunk;
+    const prevFrom = this.#prevWantedFrom(from);
     for (const [i, event] of chunk.events.entries()) {
       const { main } = event;
       assert(main >= last && main < chunk.nextRev, 'history out of order', { main, last, nextRev: chunk.nextRev });
       if (main >= to) break;
-      if (main > last && references >= ROUND_REFERENCES_MAX) return { matches, to: main };
+      const isFull = references >= ROUND_REFERENCES_MAX || bytes >= ROUND_WITH_PREV_BYTES_MAX;
+      if (main > last && isFull) return { matches, to: main };
       last = main;
       const groups: RangeGroup[] = [];
       this.#registry.unsyncedIndex.match(event.key, groups);
@@ -193,6 +208,7 @@ export class CatchUp {
       references += groups.length;
       const shared = new SharedEvent(event, this.#history);
       if (fieldOf !== undefined) shared.setFields(fieldOf(i, false), fieldOf(i, true));
+      if (groups.some((group) => (prevFrom.get(group) ?? Infinity) <= main)) bytes += shared.field(true).length;
       matches.push({ event: shared, groups });
     }
     return { matches, to };

@@ -48,8 +48,12 @@ export class KeyReads {
         ? this.#slot.hasFreeSlot && this.#fits()
         : this.#isWithin(SMALL_FACTOR) && (this.#slot.hasFreeSlot || !this.#slot.hasWaiters(caller.connection));
     if (isAdmitted) this.#count(bytes);
-    else this.#budget.noteGarbage(bytes);
+    else this.noteDropped(bytes);
     return isAdmitted;
+  }
+
+  noteDropped(bytes: number): void {
+    this.#budget.noteGarbage(bytes);
   }
 
   /** Rejects with TooManyRequests, with Canceled once the caller is gone, or with the error of `read`. */

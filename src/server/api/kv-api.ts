@@ -218,6 +218,7 @@ export class KvApi {
   /** For a txn of single keys that has turned out to be large. */
   #readInSlices(caller: Caller, plan: ReadPlan): Uint8Array[] | Promise<Uint8Array[]> {
     assert(plan.kind === 'keyTxn', 'only a txn can be too large');
+    this.#keyReads.noteDropped(KEY_TXN_BYTES_MAX);
     return this.#execute(caller, { ...plan, kind: 'rangeTxn' });
   }
 

@@ -21,6 +21,19 @@ describeTargets('txn execution', (target) => {
     expect(second.responses[1]?.response_range?.kvs.map(plainKv)).toMatchObject([{ key, value: 'again', version: 2n }]);
   });
 
+  it('returns every value of a read-only txn of several large keys', async () => {
+    const { client } = target();
+    const prefix = target().prefix();
+    const kvs = ['a', 'b', 'c', 'd', 'e'].map((name) => ({ key: prefix + name, value: name.repeat(400_000) }));
+    for (const kv of kvs) await client.put(kv);
+    const { succeeded, responses } = await client.txn({
+      compare: [{ key: `${prefix}a`, target: 'VERSION', version: 0 }],
+      failure: kvs.map(({ key }) => ({ request_range: { key } })),
+    });
+    expect(succeeded).toBe(false);
+    expect(responses.flatMap((response) => response.response_range?.kvs.map(plainKv))).toMatchObject(kvs);
+  });
+
   it('returns one response of the matching type per operation, in request order', async () => {
     const { client } = target();
     const key = target().prefix();

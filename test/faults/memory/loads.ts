@@ -2,7 +2,13 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SeededRandom } from '#core/base/random.ts';
-import { encodePutRequest, encodeRangeRequest, encodeTxnRequest, encodeWatchRequest } from '#core/gen/rpc.ts';
+import {
+  encodeDeleteRangeRequest,
+  encodePutRequest,
+  encodeRangeRequest,
+  encodeTxnRequest,
+  encodeWatchRequest,
+} from '#core/gen/rpc.ts';
 import { KVService, MaintenanceService, WatchService } from '#core/gen/services.ts';
 import { pick } from '../../support/pick.ts';
 import { frame, RETRY_MS, type GrpcConnection, OK } from './clients.ts';
@@ -84,6 +90,26 @@ async function watched(context: LoadContext, prefix: string, watchers: number, i
   ]);
 }
 
+/** Deletes many large keys, one per call. One watcher gets the previous values at once, and another from the history. */
+async function cleanup({ connect, isOver, record }: LoadContext): Promise<void> {
+  const [writers, keys] = [4, 256];
+  const [writer, watcher] = [connect(), connect()];
+  const watch = async (startRevision: number): Promise<void> => {
+    const request = encodeWatchRequest({ createRequest: { ...rangeOf('releases/'), prevKv: true, startRevision } });
+    record(await watcher.call(WatchService.methods.Watch.path, frame(request), false));
+  };
+  const live = watch(0);
+  await times(writers, async (first) => {
+    for (let at = first; at < keys && !isOver(); at += writers)
+      record(await writer.call(PUT, putOf(`releases/${at}`, 1e6)));
+  });
+  await times(keys, async (at) => {
+    const request = encodeDeleteRangeRequest({ key: Buffer.from(`releases/${at}`) });
+    record(await writer.call(KVService.methods.DeleteRange.path, frame(request)));
+  });
+  await Promise.all([live, watch(1)]);
+}
+
 export const LOADS = {
   'large-writes': (context) =>
     callers(context, pick(context.random, [50, 300]), 1, PUT, putOf('state', pick(context.random, [150_000, 1e6]))),
@@ -115,6 +141,7 @@ export const LOADS = {
     }),
   'fan-out': (context) => watched(context, 'config/', pick(context.random, [50, 400]), false),
   'slow-watchers': (context) => watched(context, 'events/', pick(context.random, [50, 400]), true),
+  cleanup,
   gateway: (context) => {
     const base64 = (bytes: Buffer | string): string => Buffer.from(bytes).toString('base64');
     const calls = [

@@ -143,9 +143,8 @@ export class JsonGateway {
     const held = new RequestMemory(this.#held, () => request.abort());
     let body: HttpResponse['body'] | undefined;
     try {
-      // Any one key is within the limit on a body. The client of a write must learn that it was applied.
-      const mayRefuse = message.isOwn === true && message.length > this.bodyBytesMax;
-      if (mayRefuse) this.#held.checkResponse(message.length * (1 + PRINTED_COPIES), 'gateway');
+      // The client of a write must learn that it was applied.
+      if (message.isOwn === true) this.#checkPrintable(message);
       const isLarge = message.length > SMALL_RESPONSE_BYTES;
       held.isAdmitted = isLarge && message.isOwn === true;
       held.retain(message.segments);
@@ -163,6 +162,11 @@ export class JsonGateway {
     } finally {
       if (typeof body !== 'object') held.over();
     }
+  }
+
+  /** Throws if the message does not fit into the memory as JSON. Any one key or event is within the limit on a body. */
+  #checkPrintable({ length }: ResponseMessage): void {
+    if (length > this.bodyBytesMax) this.#held.checkResponse(length * (1 + PRINTED_COPIES), 'gateway');
   }
 
   /** Resolves once the first message arrives, or when the call ends without one. */
@@ -189,6 +193,7 @@ export class JsonGateway {
     try {
       for (let message: ResponseMessage | undefined = first; message !== undefined; message = await call.next()) {
         if (message.length > SMALL_RESPONSE_BYTES) {
+          this.#checkPrintable(message);
           sending.held = new RequestMemory(this.#held, () => request.abort());
           if (!(await this.#printGate.reserve(sending.held, message.length, request.signal))) return;
         }
@@ -197,6 +202,8 @@ export class JsonGateway {
       }
       const { status } = call;
       if (status !== undefined && status.code !== 0) yield errorLine(status);
+    } catch (error) {
+      yield errorLine(statusOf(error));
     } finally {
       sending.held?.over();
       call.cancel();

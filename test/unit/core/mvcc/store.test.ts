@@ -226,6 +226,15 @@ describe('MvccStore', () => {
     expect(run(reopened.hashKvJob(0)).hash).toBe(rig.model.hashKv(0).hash);
   });
 
+  test('counts the values that a sorted range has fetched as its memory', () => {
+    const rig = StoreRig.inMemory();
+    for (let i = 0; i < 10; i++) put(rig, `k${i}`, 'v'.repeat(40_000));
+    const job = rig.store.rangeJob(toQuery(modelQuery('k', 'l', { sortTarget: 3 })));
+    for (let isDone = false; !isDone;) isDone = job.step(64);
+    expect(job.heldBytes).toBeGreaterThan(400_000);
+    job.close();
+  });
+
   test.each([
     ['ascending', {}],
     ['descending', { sortOrder: 2 }],

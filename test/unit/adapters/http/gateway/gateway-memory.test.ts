@@ -179,6 +179,15 @@ test.each(['/v3/kv/range', '/v3/kv/txn'])(
   },
 );
 
+test('a watch ends with an error if a revision does not fit into the memory as JSON', async () => {
+  const { put, next } = rig(1);
+  const response = put(4, '/v3/watch');
+  (await next()).sendMessage(new Uint8Array(5 * MIB));
+  const lines = [];
+  for await (const line of (await response).body) lines.push(line);
+  expect(lines).toEqual([expect.stringMatching(/^{"error":{"code":8,.*does not fit/)]);
+});
+
 test.each(['/v3/watch', '/v3/kv/range'])(
   'a client of %s is evicted only once it stops reading a large value',
   async (path) => {
