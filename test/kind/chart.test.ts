@@ -167,6 +167,23 @@ describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { 
     await uninstall('quorate');
   });
 
+  test('the backup of three members is restored to one member in a new namespace', async () => {
+    const inMoved = (...args: readonly string[]): Promise<string> => kubectl('-n', 'moved', ...args);
+    const values = JSON.stringify({ ...SMALL, ...BACKUP_VOLUME, members: 1 });
+    await run(
+      'helm',
+      ['install', 'quorate', CHART, '-n', 'moved', '--create-namespace', '--values=-', '--wait'],
+      values,
+    );
+    await inMoved('create', 'secret', 'generic', 'key', `--from-literal=backup.key=${'k'.repeat(32)}`);
+    const commands = STEPS.get('restore')!.trim().replaceAll('my-app', 'moved').split('\n');
+    commands[2] += ' --set backup.url=file:///backup/three,backup.keySecret=key';
+    await run('bash', ['-euc', commands.join('\n')]);
+    const address = await inMoved('get', 'service/quorate', '-o=jsonpath={.spec.clusterIP}');
+    expect(await etcdctl([`--endpoints=${address}:2379`], 'get', 'last', '--print-value-only')).toBe('newer');
+    await run('helm', ['uninstall', 'quorate', '-n', 'moved']);
+  });
+
   test('a single member that loses its volume logs a kubectl command, and starts empty after the operator runs it', async () => {
     await install('alone', { members: 1 });
     await plain('alone', 'put', 'key', 'value');
