@@ -3,7 +3,7 @@ import { chmodSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { workDirectory } from '../integration/cluster-commands/folder-machine.ts';
-import { parseSteps } from '../support/migration-guide.ts';
+import { parseSteps, readSteps } from '../support/migration-guide.ts';
 import { lacks } from '../support/needs.ts';
 import { newS3Url, startMockS3 } from '../support/s3-server.ts';
 import { TlsWriter } from '../support/tls-writer.ts';
@@ -54,12 +54,13 @@ async function renew(member: Container): Promise<void> {
 /** The last member gets the release in a folder of its own, by a switch of the link. */
 async function upgrade(work: string, members: readonly Container[]): Promise<void> {
   const archive = packNextRelease(join(work, 'backup'));
-  const bySwitch = step('upgrade')
+  const inPlace = readSteps('operations.md').get('upgrade')!;
+  const bySwitch = inPlace
     .replace('tar ', 'mkdir -m 755 /opt/next && tar ')
     .replace('/opt/quorate', '/opt/next && ln -sf /opt/next/quorate /usr/local/bin/quorate');
   for (const [at, member] of members.entries()) {
     await member.run(`rm quorate-*.tar.gz; cp /mnt/backup/${archive} .`);
-    await member.run(member === members.at(-1) ? bySwitch : step('upgrade'));
+    await member.run(member === members.at(-1) ? bySwitch : inPlace);
     const listed = JSON.parse(await member.run('quorate members -w json')).members as Record<string, string>[];
     expect(listed.filter(({ release }) => release === `quorate ${NEXT_VERSION}`).map(({ name }) => name)).toEqual(
       members.slice(0, at + 1).map(({ name }) => name),
