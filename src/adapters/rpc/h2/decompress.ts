@@ -1,25 +1,29 @@
 /** Decompresses request messages. Like etcd, it supports only gzip. */
 
 import { gunzip } from 'node:zlib';
-import { Queue } from '#core/base/queue.ts';
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 
 const GZIP_HEADER_BYTES = 10;
 
-/** Calls `done` once, asynchronously, with the message or with the status that ends the call. */
+/**
+ * Calls `done` once, asynchronously, with the message or with the status that ends the call. The returned function
+ * drops a message that still waits, and `done` is then never called.
+ */
 export function decompress(
   bytes: Buffer,
   encoding: string | undefined,
   bytesMax: number,
   done: (result: Buffer | EtcdError) => void,
-): void {
+): () => void {
   if (encoding !== 'gzip') {
     const error = encodingError(encoding);
     process.nextTick(() => done(error));
-    return;
+    return () => {};
   }
-  waiting.push({ bytes, bytesMax, done });
+  const entry = { bytes, bytesMax, done };
+  waiting.add(entry);
   next();
+  return () => void waiting.delete(entry);
 }
 
 interface Waiting {
@@ -30,16 +34,17 @@ interface Waiting {
 
 /**
  * Limit on concurrent decompressions. zlib shares the thread pool that syncs the WAL, so most threads stay free for
- * that. The queue holds at most one message per stream.
+ * that. The queue holds at most one message per open stream.
  */
 const RUNNING_MAX = 1;
-const waiting = new Queue<Waiting>();
+const waiting = new Set<Waiting>();
 let running = 0;
 
 function next(): void {
   if (running >= RUNNING_MAX) return;
-  const first = waiting.shift();
+  const [first] = waiting;
   if (first === undefined) return;
+  waiting.delete(first);
   running++;
   inflate(first, (result) => {
     running--;

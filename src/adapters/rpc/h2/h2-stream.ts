@@ -389,6 +389,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender, 
     if (this.#isOver) return;
     this.#isOver = true;
     this.#isEnding = true;
+    this.#inbound?.close();
     this.#outbound?.clear();
     if (this.#uploadBytes > 0) this.#owner.uploads.end(this);
     this.#owner.uploads.forget(this);

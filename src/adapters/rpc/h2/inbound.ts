@@ -28,7 +28,7 @@ export class Inbound implements MessageSink {
   readonly #queue: QueuedMessage[] = [];
   #heldBytes = 0;
   #isPaused = false;
-  #isDecompressing = false;
+  #cancelDecompression: (() => void) | undefined;
   /** Set after a framing error. Further input is ignored, and the call ends as soon as its status can be sent. */
   #isBroken = false;
   /** The client has sent its last frame. */
@@ -60,6 +60,10 @@ export class Inbound implements MessageSink {
     return this.#isPaused;
   }
 
+  get #isDecompressing(): boolean {
+    return this.#cancelDecompression !== undefined;
+  }
+
   get isWithinMessage(): boolean {
     return this.#assembler.isWithinMessage;
   }
@@ -72,6 +76,11 @@ export class Inbound implements MessageSink {
   /** Ignores all further input. */
   discard(): void {
     this.#isBroken = true;
+  }
+
+  /** Call when the stream has ended. No limit counts its messages any more, so none may wait for decompression. */
+  close(): void {
+    this.#cancelDecompression?.();
   }
 
   data(buf: Buffer, start: number, end: number): void {
@@ -114,10 +123,10 @@ export class Inbound implements MessageSink {
       this.#receiver()?.message(bytes);
       return;
     }
-    this.#isDecompressing = true;
+    if (this.#receiver() === undefined) return;
     this.#heldBytes += bytes.length;
-    decompress(bytes, this.#encoding, this.#bytesMax, (result) => {
-      this.#isDecompressing = false;
+    this.#cancelDecompression = decompress(bytes, this.#encoding, this.#bytesMax, (result) => {
+      this.#cancelDecompression = undefined;
       this.#heldBytes -= bytes.length;
       if (result instanceof EtcdError) {
         this.#fail(result);
