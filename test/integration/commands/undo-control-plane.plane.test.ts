@@ -9,7 +9,7 @@ import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { Target } from '../../support/target.ts';
 
 const ROOT = '/hosted/one';
-const OPTIONS = { timeout: 600_000, retry: 0 };
+const OPTIONS = { timeout: 600_000 };
 const SURVIVAL_MS = 120_000;
 const TEAMS = Array.from({ length: 25 }, (_, i) => `team-${i}`);
 const STATE =
