@@ -1,4 +1,5 @@
 /** The parts of the release check: what CI omits because it takes too long or needs programs that CI lacks. */
+import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { memoryLimitsUnavailable } from '../../test/faults/memory/cluster.ts';
@@ -26,7 +27,19 @@ function programsIn(variable: string, ...programs: string[]): NonNullable<Part['
   };
 }
 
-const etcd = programsIn('ETCD_BIN_DIR', 'etcd', 'etcdctl', 'etcdutl');
+/** Requires this series of etcd. With another, a part would skip the tests that need it, and pass. */
+function etcdIn(variable: string, series: string): NonNullable<Part['missing']> {
+  return (env) => {
+    const absent = programsIn(variable, 'etcd', 'etcdctl', 'etcdutl')(env);
+    if (absent !== undefined) return absent;
+    const folder = env[variable] ?? '';
+    const { stdout } = spawnSync(join(folder, 'etcd'), ['--version'], { encoding: 'utf8' });
+    const version = /^etcd Version: (\S+)/m.exec(stdout)?.[1] ?? 'of an unknown version';
+    return version.startsWith(`${series}.`) ? undefined : `${variable}=${folder} has etcd ${version}, not ${series}`;
+  };
+}
+
+const etcd = etcdIn('ETCD_BIN_DIR', '3.7');
 
 /** Adds the tests that run only etcd, and runs the campaigns at full length. */
 const FULL = { TARGET: 'both', TEST_LENGTH: 'full' };
@@ -57,7 +70,7 @@ export const PARTS: readonly Part[] = [
     summary: 'Data and mixed clusters of the etcd in ETCD_3_8_BIN_DIR',
     script: ['test', 'test/integration/etcd/etcd-3-8'],
     env: { ETCD_BIN_DIR: process.env['ETCD_3_8_BIN_DIR'] },
-    missing: programsIn('ETCD_3_8_BIN_DIR', 'etcd', 'etcdctl', 'etcdutl'),
+    missing: etcdIn('ETCD_3_8_BIN_DIR', '3.8'),
   },
   {
     name: 'migration',

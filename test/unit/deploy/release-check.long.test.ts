@@ -44,6 +44,16 @@ describe('the release check', () => {
     expect(stdout).toContain('not selected: short, long');
   });
 
+  test('does not pass a part on another series of etcd', () => {
+    const bin = scratchDir();
+    for (const name of ['etcd', 'etcdctl', 'etcdutl']) {
+      writeFileSync(join(bin, name), '#!/bin/sh\necho etcd Version: 3.7.5\n', { mode: 0o755 });
+    }
+    const { status, stdout } = run(process.execPath, [MAIN, 'etcd-3.8'], { ETCD_3_8_BIN_DIR: bin });
+    expect(status).toBe(3);
+    expect(stdout).toContain(`skipped etcd-3.8: ETCD_3_8_BIN_DIR=${bin} has etcd 3.7.5, not 3.8`);
+  });
+
   test('refuses an unknown part before it runs any', () => {
     const { status, stdout, stderr } = run(process.execPath, [MAIN, 's3', 'knid'], {});
     expect({ status, stdout }).toEqual({ status: 2, stdout: '' });
