@@ -20,6 +20,8 @@ const STEPS = 8;
 const KILL_MS_MAX = 8000;
 const BROKEN_IMAGE = 'registry.example/broken/etcd:3.7.4-0';
 
+const hasBackup = (node: StandInNode): boolean => node.manifest.includes('--backup-to=');
+
 class Life {
   readonly taken: string[] = [];
   readonly #cluster: StandInCluster;
@@ -70,10 +72,7 @@ class Life {
   }
 
   async backup(node: StandInNode): Promise<void> {
-    const { work } = this.#cluster;
-    const [url, key] = [`file://${join(work, 'backup')}`, join(work, 'key')];
-    if (!existsSync(key)) node.write('../key', 'k'.repeat(16) + '0123456789abcdef'.repeat(3));
-    await this.#command(node, ['configure', '--backup-to', url, '--backup-key-file', key]);
+    const url = await this.#addBackup(node);
     expect(node.manifest).toContain(`--backup-to=${url}`);
   }
 
@@ -82,15 +81,18 @@ class Life {
   }
 
   async loseDisk(node: StandInNode): Promise<void> {
+    const voters = [...this.#adopted].filter((each) => each !== node);
+    const differs = voters.length > 0 && voters.every((voter) => hasBackup(voter) !== hasBackup(node));
     await node.stopMember();
     rmSync(node.path('var/lib/etcd/member'), { recursive: true });
-    await this.#command(node, ['join', '--replace', node.name]);
+    await this.#join(node, ['join', '--replace', node.name], differs ? voters[0] : undefined);
   }
 
   async loseQuorum(survivor: StandInNode): Promise<void> {
     const { nodes, writer } = this.#cluster;
     await this.adoptAll();
     const lost = nodes.filter((node) => node !== survivor);
+    const differing = lost.filter((node) => hasBackup(node) !== hasBackup(survivor));
     for (const node of lost) {
       await node.stopMember();
       if (this.#random.fraction() < 0.5) rmSync(node.path('var/lib/etcd/member'), { recursive: true });
@@ -98,7 +100,26 @@ class Life {
     const last = writer.revision;
     const output = await survivor.run('recover', '--apply', '--gone', lost.map(({ name }) => name).join());
     writer.forgive(Number(/up to revision (\d+)/.exec(output)?.[1]), last);
-    for (const node of lost) await this.#command(node, ['join']);
+    for (const node of lost) await this.#join(node, ['join'], differing.includes(node) ? survivor : undefined);
+  }
+
+  /** `join` refuses a node whose backup setting no voter shares. The node then takes that of `voter`, as advised. */
+  async #join(node: StandInNode, words: readonly string[], voter: StandInNode | undefined): Promise<void> {
+    if (voter !== undefined) {
+      expect(await this.#command(node, words, 1)).toContain('the settings do not fit the running cluster');
+      if (hasBackup(voter)) await this.#addBackup(node);
+      else await this.#command(node, ['configure', '--set', 'backup-to=null']);
+    }
+    await this.#command(node, words);
+  }
+
+  /** Returns the backup's URL. */
+  async #addBackup(node: StandInNode): Promise<string> {
+    const { work } = this.#cluster;
+    const [url, key] = [`file://${join(work, 'backup')}`, join(work, 'key')];
+    if (!existsSync(key)) node.write('../key', 'k'.repeat(16) + '0123456789abcdef'.repeat(3));
+    await this.#command(node, ['configure', '--backup-to', url, '--backup-key-file', key]);
+    return url;
   }
 
   /** No command may restart another node's member. */
