@@ -27,6 +27,8 @@ class Life {
   readonly #cluster: StandInCluster;
   readonly #random: SeededRandom;
   readonly #adopted = new Set<StandInNode>();
+  /** They ran `recover`, and no `join` since. Only their data lists their peers. */
+  readonly #founders = new Set<StandInNode>();
 
   constructor(cluster: StandInCluster, seed: number) {
     this.#cluster = cluster;
@@ -85,7 +87,9 @@ class Life {
     const differs = voters.length > 0 && voters.every((voter) => hasBackup(voter) !== hasBackup(node));
     await node.stopMember();
     rmSync(node.path('var/lib/etcd/member'), { recursive: true });
-    await this.#join(node, ['join', '--replace', node.name], differs ? voters[0] : undefined);
+    const other = this.#cluster.nodes.find((each) => each !== node)!;
+    const endpoints = this.#founders.has(node) ? ['--endpoints', other.url] : [];
+    await this.#join(node, ['join', '--replace', node.name, ...endpoints], differs ? voters[0] : undefined);
   }
 
   async loseQuorum(survivor: StandInNode): Promise<void> {
@@ -100,7 +104,12 @@ class Life {
     const last = writer.revision;
     const output = await survivor.run('recover', '--apply', '--gone', lost.map(({ name }) => name).join());
     writer.forgive(Number(/up to revision (\d+)/.exec(output)?.[1]), last);
-    for (const node of lost) await this.#join(node, ['join'], differing.includes(node) ? survivor : undefined);
+    this.#founders.add(survivor);
+    for (const node of lost) {
+      const knowsNoPeer = this.#founders.has(node) && !existsSync(node.path('var/lib/etcd/member'));
+      const endpoints = knowsNoPeer ? ['--endpoints', survivor.url] : [];
+      await this.#join(node, ['join', ...endpoints], differing.includes(node) ? survivor : undefined);
+    }
   }
 
   /** `join` refuses a node whose backup setting no voter shares. The node then takes that of `voter`, as advised. */
@@ -111,6 +120,7 @@ class Life {
       else await this.#command(node, ['configure', '--set', 'backup-to=null']);
     }
     await this.#command(node, words);
+    this.#founders.delete(node);
   }
 
   /** Returns the backup's URL. */
