@@ -26,7 +26,7 @@ const KEYS = 20_000;
 /** For each server. In three minutes, that is 4.5 updates per key. */
 const UPDATES_PER_SECOND = 500;
 const DELETES_IN_FLIGHT = 16;
-/** The quota that raises NOSPACE, as a share of the size before the deletes. */
+/** The quota that raises NOSPACE, as a share of the values' size. The index and padding do not count against a quota. */
 const QUOTA_SHARE = 0.8;
 const DISARM_DEADLINE_MS = 30_000;
 const DISARM_POLL_MS = 100;
@@ -64,7 +64,8 @@ async function measure(context: CaseContext, settings: Settings, objects: Resour
   const testsAlarm = context.kind === 'quorate';
   if (testsAlarm) {
     await server.stop();
-    server = await context.start({ dataDir, flags: [`--quota-backend-bytes=${Math.round(churned * QUOTA_SHARE)}`] });
+    const quotaBytes = Math.round(objects.preloaded * objects.valueBytes * QUOTA_SHARE);
+    server = await context.start({ dataDir, flags: [`--quota-backend-bytes=${quotaBytes}`] });
   }
   const name = `${objects.valueBytes / 1000} kB`;
   return withClient(server.port, async (client) => {
