@@ -157,8 +157,8 @@ export class FolderMachine {
     await this.ready();
   }
 
-  async kill(): Promise<void> {
-    if (this.isRunning && this.#member?.kill('SIGKILL') === true) await once(this.#member, 'exit');
+  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    if (this.isRunning && this.#member?.kill(signal) === true) await once(this.#member, 'exit');
   }
 
   /** Waits until the member has served since its latest start. */

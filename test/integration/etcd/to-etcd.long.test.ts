@@ -276,6 +276,18 @@ describe('`quorate to-etcd` refuses to run and changes nothing', () => {
     await expectRefused(dataDir, 'the database is damaged');
   });
 
+  test('after a crash before the first database commit, until the member has stopped cleanly', async () => {
+    const server = await start(quorateCommand(), join(root, 'uncommitted'), ['--backend-batch-interval=1h']);
+    await withClient(server, (client) => client.put({ key: 'k', value: 'v' }));
+    await server.kill();
+    await expectRefused(server.dataDir, 'holds no entry from a leader yet');
+
+    await server.restart();
+    await server.replaceWith(quorateCommand(), () => quorateOutput('to-etcd', '--data-dir', server.dataDir));
+    const { kvs } = await withClient(server, (client) => client.range({ key: 'k' }));
+    expect(kvs.map(({ value }) => Buffer.from(value).toString())).toEqual(['v']);
+  });
+
   test('while the member runs', async () => {
     const server = await start(quorateCommand(), copyOf(original));
     expect((await runQuorate('to-etcd', '--data-dir', server.dataDir)).error).toContain('stop the member first');

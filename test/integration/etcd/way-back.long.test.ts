@@ -89,7 +89,7 @@ async function convert(machine: FolderMachine): Promise<string> {
       .replace('/usr/local/bin/etcd', etcdToolPath('etcd'));
   let output = '';
   for (const command of (readSteps('migrate-from-etcd.md').get('to-etcd') ?? '').split(/ &&\s+/)) {
-    if (command === 'systemctl stop quorate') await machine.kill();
+    if (command === 'systemctl stop quorate') await machine.kill('SIGTERM');
     else if (command === 'systemctl start quorate') await startDropIn(machine);
     else if (command !== 'systemctl daemon-reload')
       output = (await promisify(execFile)('bash', ['-c', local(command)])).stdout;
