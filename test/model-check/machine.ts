@@ -228,6 +228,7 @@ export class Machine implements Host {
     const { index, term } = logEndOf(this.disk);
     const raft = this.process?.raft;
     const conditions: PeerCondition[] = raft?.isCatchingUp === true ? ['no-log'] : [];
+    if (raft?.hasLostLog === true) conditions.push('rejoining');
     const leadership = raft && { term: raft.term, leader: raft.leader, appendedIndex: raft.lastIndex };
     const progress = { logTerm: term, lastIndex: index, appliedIndex: applied.length, conditions, leadership };
     return { clusterId: 1n, members, progress };

@@ -187,6 +187,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     core('raft', 'state.newcomer = { ...newcomer, voteFloor };', ''),
   ),
   bug(
+    'believes-an-emptied-voter',
+    { 'joiner-and-an-emptied-voter': 'incomplete leader' },
+    check('!isRejoining(responses.get(id))', 'true'),
+  ),
+  bug(
     'joins-beside-a-silent-voter',
     { 'joiner-and-a-silent-leader': 'incomplete leader' },
     check('mayMissLeader &&', 'false &&'),

@@ -125,6 +125,14 @@ const LOSSES: readonly Scope[] = [
     },
   },
   {
+    name: 'joiner-and-an-emptied-voter',
+    voters: 2,
+    joiners: 1,
+    // Only members 1 and 3 know that member 3 has run.
+    prefix: `${JOINED}; publish 3; exchange 1 3; cut 1 2; lose-disk 3 2`,
+    budgets: { exchange: ANY, 'query|conclude': ANY, 'lose-disk 1': 1, timeout: 1 },
+  },
+  {
     name: 'joiner-after-a-removal',
     voters: 4,
     joiners: 1,

@@ -91,7 +91,7 @@ async function awaitFinding(
       logger.warn('waiting for a quorum of the other voters to confirm that this member has never run', {
         member: self.id.toString(16),
         'waiting-for': check.awaited.map(({ id, name, peerURLs }) => `${name || id.toString(16)}=${peerURLs.join()}`),
-        hint: 'start these members; if they are lost, restart the newest survivor with --force-new-cluster and add this member again',
+        hint: 'start these members; if they or their data are lost, restart the newest survivor with --force-new-cluster and add this member again',
       }),
     );
   }

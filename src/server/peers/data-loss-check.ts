@@ -58,7 +58,7 @@ export class DataLossCheck {
   #timeoutMs = TIMEOUT_MS_MIN;
   /** The responses received in the last poll(). */
   responses: readonly KnownMembers[] = [];
-  /** The voters that did not respond in the last poll(). */
+  /** The voters that did not respond in the last poll(), or whose response proves nothing. */
   awaited: readonly Member[] = [];
   /** Why the last call to a peer failed, by its ID. */
   readonly errors = new Map<bigint, string>();
@@ -113,9 +113,11 @@ export class DataLossCheck {
     const lists = this.#voterLists(informed);
     const others = new Map(lists.flat().map((voter) => [voter.id, voter]));
     others.delete(memberId);
-    this.awaited = [...others.values()].filter(({ id }) => !responses.has(id));
-    if (!lists.every((voters) => intersectsEveryQuorum(voters, ({ id }) => responses.has(id))))
-      return TOO_FEW_RESPONSES;
+    // A voter that has lost its log has also forgotten what it committed with a joining member.
+    const isWitness = ({ id }: Member): boolean =>
+      responses.has(id) && (joined === undefined || !isRejoining(responses.get(id)));
+    this.awaited = [...others.values()].filter((voter) => !isWitness(voter));
+    if (!lists.every((voters) => intersectsEveryQuorum(voters, isWitness))) return TOO_FEW_RESPONSES;
     // Only a leader could bring the voters up to a learner's log, and they may need this member to elect one.
     const ofVoters = new Map([...responses].filter(([peer]) => others.has(peer)));
     const ends = [...ofVoters].map(([id, response]) => sentEndOf(id, response));
@@ -173,6 +175,10 @@ function hasQuorum(voters: readonly Member[], matches: (voter: Member) => boolea
 /** Whether a peer has responded, and counts in quorums. */
 function counts(response: KnownMembers | undefined): boolean {
   return response !== undefined && response.progress?.conditions?.includes('no-log') !== true;
+}
+
+function isRejoining(response: KnownMembers | undefined): boolean {
+  return response?.progress?.conditions?.includes('rejoining') === true;
 }
 
 /** Two quorums of an even number of voters share two of them, so one remembers what this member has forgotten. */

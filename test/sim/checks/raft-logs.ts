@@ -13,7 +13,9 @@ import {
   type Message,
 } from '#core/gen/raftpb.ts';
 import { isAbstention, isFromLeader } from '#core/raft/messages.ts';
+import { isAtOrAfter } from '#core/raft/raft-log.ts';
 import type { Raft } from '#core/raft/raft.ts';
+import type { LogPosition } from '#core/raft/types.ts';
 import { BOOTSTRAP_TERM } from '#server/raft/bootstrap.ts';
 import type { ReferenceCluster } from '../model/reference-cluster.ts';
 import type { SimNode, SimProcess } from '../world/sim-node.ts';
@@ -53,6 +55,8 @@ export class RaftLogs {
   readonly #committedIn: number[] = [0];
   readonly #disks = new Map<SimNode, DiskLog>();
   readonly #diskOfMember = new Map<bigint, DiskLog>();
+  /** The vote floor with which each member last started. */
+  readonly #voteFloors = new Map<bigint, LogPosition | undefined>();
   /** The logs of lost disks, by member. */
   readonly #lostDisks = new Map<bigint, readonly DiskLog[]>();
   readonly #followed = new Map<SimProcess, Followed>();
@@ -78,6 +82,7 @@ export class RaftLogs {
     before?.requireKept(process.name, disk);
     this.#disks.set(process.node, disk);
     this.#diskOfMember.set(state.memberId, disk);
+    this.#voteFloors.set(state.memberId, raft.voteFloor);
     let termBefore: number | undefined = state.logStart.term;
     for (const entry of state.entries) {
       this.#match(process.name, entry, termBefore);
@@ -158,8 +163,16 @@ export class RaftLogs {
     if (others.some(isOneOfTwoAndBehind)) return false;
     const quorum = Math.floor(voters.length / 2) + 1;
     const votes = isLearner ? quorum : voters.length === 2 ? 1 : quorum;
-    // A voter that has yet to start waits for a quorum of voters with data, so it cannot help to elect a leader for this one.
-    if (others.filter((id) => this.#diskOfMember.has(id)).length < votes) return false;
+    // A voter that has yet to start, or to lower its vote floor, waits for a quorum of voters with data.
+    const mayVote = (id: bigint): boolean => {
+      const floor = this.#voteFloors.get(id);
+      if (floor === undefined) return this.#diskOfMember.has(id);
+      return others.some((other) => {
+        const disk = this.#diskOfMember.get(other);
+        return disk && isAtOrAfter({ index: disk.durableIndex, term: disk.termAt(disk.durableIndex) ?? 0 }, floor);
+      });
+    };
+    if (others.filter(mayVote).length < votes) return false;
     const holders = others.filter((id) => this.#diskOfMember.get(id)?.holds(index, term) === true);
     return others.length > 0 && others.length - holders.length < votes;
   }

@@ -90,7 +90,9 @@ export class Damage {
     if (!knowsVoter) return false;
     // Peers that ignore its requests repair it only through a leader, which they must be able to elect by themselves.
     const needsItsVote = others.length > 0 || known.members.filter(({ isLearner }) => !isLearner).length === 2;
-    if (needsItsVote && world.plan.knobs.damage?.ignoresNotes === true) return false;
+    // A voter that has never followed a leader votes only for the longest log, which may be this member's.
+    const needsItsLog = !world.raftLogs.allHaveBeenLed(known.memberId);
+    if ((needsItsVote || needsItsLog) && world.plan.knobs.damage?.ignoresNotes === true) return false;
     if (target === 'wal') return others.length === 0 && world.survivesLossOf(node);
     const needed = Math.max(
       ...[node, ...others].map((victim) => this.#examine(victim).tail?.continuesFrom ?? Infinity),
