@@ -6,7 +6,7 @@ import type { Sizes } from './sizes.ts';
 import type { Better } from './statistics.ts';
 
 type Count = 'requests' | 'watchers' | 'runs' | 'nodes';
-export type Unit = '/s' | 's' | 'ms' | 'µs' | 'MB' | 'MB/s' | 'times' | 'cores' | '%' | Count;
+export type Unit = '/s' | 's' | 'ms' | 'µs' | 'kB' | 'MB' | 'MB/s' | 'times' | 'cores' | '%' | Count;
 
 export const MB = 1e6;
 

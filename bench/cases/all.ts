@@ -27,6 +27,7 @@ import { startCases } from './start-empty.ts';
 import { unaryCases } from './unary.ts';
 import { watchCatchUpCase } from './watch-catch-up.ts';
 import { watchFanOutCase } from './watch-fan-out.ts';
+import { writeCostCase } from './write-cost.ts';
 
 /** Every case, in the order in which they run and are shown. */
 export function allCases(sizes: Sizes, options: KubernetesOptions = {}): readonly BenchCase[] {
@@ -64,6 +65,7 @@ export function clusterCases(sizes: Sizes, members: number, options: KubernetesO
     { ...capacityCase(sizes, members, options), isOptIn: true },
     ...clusterUnaryCases,
     bulkLoadCase,
+    writeCostCase(sizes, members, options),
     putStepsCase,
     leaderKillCase,
     leaderStopCase,

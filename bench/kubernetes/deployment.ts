@@ -62,6 +62,8 @@ export class Deployment {
   readonly context: CaseContext;
   readonly settings: Settings;
   readonly limits: Limits;
+  /** See WriteCosts. Set it before the start. */
+  counterWrapper: readonly string[] | undefined;
   readonly #members: number;
   #servers: readonly Server[] = [];
   #cluster: Cluster | undefined;
@@ -117,7 +119,8 @@ export class Deployment {
   startOptions(member: number): StartServer {
     const { floodQuota, loopDelay } = this.settings;
     const quota = floodQuota === undefined ? RAISED_QUOTA_FLAG : `--prefix-quota=${FLOOD_PREFIX}=${floodQuota}`;
-    return { probe: loopDelay, flags: [quota], wrapper: this.limits.wrapper(member) };
+    const wrapper = [...this.limits.wrapper(member), ...(this.counterWrapper ?? [])];
+    return { probe: loopDelay || this.counterWrapper !== undefined, flags: [quota], wrapper };
   }
 
   /** Returns the writes and watches of the preloaded objects: all, or those of one store's share. */

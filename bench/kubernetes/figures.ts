@@ -62,6 +62,7 @@ interface Observed {
   readonly servers: readonly Server[];
   readonly limits: Limits;
   readonly link: Link | undefined;
+  readonly settings: { readonly loopDelay: boolean };
 }
 
 /** Observes the servers until the phase ends. Total CPU and writes are sums; the rest is of the worst member. */
@@ -71,7 +72,10 @@ export async function serverFigures(observed: Observed, tally: Tally): Promise<M
   const { endMs } = tally;
   const [after, ...members] = await Promise.all([
     sleep(Math.max(0, endMs - before.atMs)).then(() => readCounters(observed)),
-    ...servers.map((server) => server.loopDuring(() => peakAnonymousBytes(server, endMs))),
+    ...servers.map(async (server) => {
+      const peak = (): Promise<number> => peakAnonymousBytes(server, endMs);
+      return observed.settings.loopDelay ? server.loopDuring(peak) : ([await peak(), undefined] as const);
+    }),
   ]);
   const statuses = await Promise.all(servers.map(({ port }) => withClient(port, (client) => client.status())));
   const seconds = (after.atMs - before.atMs) / 1000;

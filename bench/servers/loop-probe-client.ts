@@ -8,6 +8,8 @@ export interface LoopFigures {
   readonly p99Ms: number;
   /** The longest garbage collection on the main thread: part of maxMs, where it may be the cause. */
   readonly collectionMaxMs: number;
+  /** On the main thread, since the process started. */
+  readonly fullCollections: number;
   /**
    * Like maxMs, but excluding the time that the main thread waited for a CPU. It estimates maxMs on an idle machine.
    */

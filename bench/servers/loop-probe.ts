@@ -3,7 +3,7 @@
  * IPC channel on request. The server is unaware of it.
  */
 import { openSync, readSync } from 'node:fs';
-import { monitorEventLoopDelay, PerformanceObserver } from 'node:perf_hooks';
+import { constants, monitorEventLoopDelay, PerformanceObserver } from 'node:perf_hooks';
 import type { LoopFigures, LoopProbeRequest } from './loop-probe-client.ts';
 
 /** A pause may be overstated by this much, because it can begin anywhere between two samples. */
@@ -14,11 +14,16 @@ const schedstat = openSchedstat();
 const statBytes = Buffer.alloc(128);
 const delay = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
 let collectionMaxMs = 0;
+let fullCollections = 0;
 let cpuWaitedMs = 0;
 /** The timer's last run, the main thread's CPU wait until then, and the longest iteration excluding CPU wait. */
 const iteration = { atMs: 0, waitedMs: 0, ownMaxMs: 0 };
 new PerformanceObserver((list) => {
-  for (const { duration } of list.getEntries()) collectionMaxMs = Math.max(collectionMaxMs, duration);
+  for (const entry of list.getEntries()) {
+    collectionMaxMs = Math.max(collectionMaxMs, entry.duration);
+    const { detail } = entry as { readonly detail?: { readonly kind: number } };
+    if (detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR) fullCollections++;
+  }
 }).observe({ entryTypes: ['gc'] });
 
 process.on('message', (request: LoopProbeRequest) => {
@@ -37,6 +42,7 @@ process.on('message', (request: LoopProbeRequest) => {
     p99Ms: measured ? delay.percentile(99) / NS_PER_MS : 0,
     ownMaxMs: iteration.ownMaxMs,
     collectionMaxMs,
+    fullCollections,
     cpuWaitMs: cpuWaitMs() - cpuWaitedMs,
   };
   process.send?.(figures);

@@ -23,6 +23,11 @@ export async function cpuSeconds(pid: number): Promise<number> {
   return cpuSecondsOf(await readFile(`/proc/${pid}/stat`, 'latin1'));
 }
 
+/** Minor page faults of all threads. */
+export async function pageFaults(pid: number): Promise<number> {
+  return Number(fieldsOf(await readFile(`/proc/${pid}/stat`, 'latin1'))[7]);
+}
+
 /** The CPU time of all live threads from the scheduler, which is exact. cpuSeconds() counts in steps of 10 ms. */
 export function scheduledMs(pid: number): number {
   const tasks = `/proc/${pid}/task`;
@@ -47,9 +52,13 @@ export function cpuSecondsOf(stat: string): number {
   return timesOf(stat).all;
 }
 
+/** From the third field on. The command name before it, in parentheses, may hold spaces. */
+function fieldsOf(stat: string): string[] {
+  return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+}
+
 function timesOf(stat: string): CpuSeconds {
-  // The command name, in parentheses, may hold spaces; utime and stime are fields 14 and 15, the state after it is the third.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const fields = fieldsOf(stat);
   const [user, system] = [Number(fields[11]), Number(fields[12])];
   return { all: (user + system) / CLOCK_TICKS_PER_SECOND, system: system / CLOCK_TICKS_PER_SECOND };
 }

@@ -139,6 +139,11 @@ export class Server {
     return [result, await this.#loop?.read()];
   }
 
+  /** 0 without the probe. */
+  async fullCollections(): Promise<number> {
+    return (await this.#loop?.read())?.fullCollections ?? 0;
+  }
+
   async pausedDuring(work: () => Promise<void>): Promise<void> {
     process.kill(this.pid, 'SIGSTOP');
     await work().finally(() => this.#process.child.kill('SIGCONT'));
