@@ -1,6 +1,7 @@
 /** The clients' requests and responses, with their times. The checks compare them with the store's history. */
 import type { KeyValue } from '../support/api-messages.ts';
 import { text } from '../support/values.ts';
+import { nameOf } from './padding.ts';
 
 /** A key with its value, as text. */
 export interface Entry {
@@ -15,7 +16,7 @@ export interface Entry {
 export function entryOf(kv: KeyValue): Entry {
   return {
     key: text(kv.key),
-    value: text(kv.value),
+    value: nameOf(kv.value),
     create: Number(kv.create_revision),
     mod: Number(kv.mod_revision),
     version: Number(kv.version),
@@ -146,10 +147,16 @@ export class History {
   /** When a client first observed each new highest revision. */
   readonly seen: { readonly atMs: number; readonly revision: number }[] = [];
   #values = 0;
+  readonly #suffix: () => string;
+
+  /** `suffix`: see padding.ts. */
+  constructor(suffix: () => string = () => '') {
+    this.#suffix = suffix;
+  }
 
   /** A value that no client has written yet. */
   newValue(): string {
-    return `v${++this.#values}`;
+    return `v${++this.#values}${this.#suffix()}`;
   }
 
   begin(client: string, member: string, request: Request): Operation {

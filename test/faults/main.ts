@@ -33,6 +33,7 @@ const args = yargs(process.argv.slice(2))
     network: { choices: ['proxy', 'namespaces'] as const, default: 'proxy' as const, describe: 'cluster: the links' },
     mixed: { type: 'string', describe: 'cluster: what the first members run, such as etcd,/path/to/an/older/quorate' },
     'peer-tls': { type: 'boolean', default: false, describe: 'cluster: TLS between the members' },
+    'value-bytes': { type: 'number', describe: 'cluster: makes some values large, up to this size' },
     'round-trip': { type: 'number', describe: 'cluster: the latency between members, in ms' },
     'heartbeat-interval': { type: 'number', default: 100, describe: 'cluster: in ms' },
     'election-timeout': { type: 'number', default: 1000, describe: 'cluster: in ms' },
@@ -72,10 +73,25 @@ const TYPES: Readonly<Record<(typeof TYPE_NAMES)[number], TypeEntry>> = {
     defaultRounds: 20,
     unavailable: () => (args.network === 'namespaces' ? namespacesMissing() : undefined),
     create: () => {
-      const { network, peerTls, heartbeatInterval: heartbeatMs, electionTimeout: electionMs } = args;
+      const {
+        network,
+        peerTls,
+        valueBytes: valueBytesMax,
+        heartbeatInterval: heartbeatMs,
+        electionTimeout: electionMs,
+      } = args;
       const mixed = args.mixed?.split(',');
       const timing = { heartbeatMs, electionMs, roundTripMs: args.roundTrip };
-      return new ClusterFaults({ kind, mixed, members: members ?? 3, only, network, peerTls, ...timing });
+      return new ClusterFaults({
+        kind,
+        mixed,
+        members: members ?? 3,
+        only,
+        network,
+        peerTls,
+        valueBytesMax,
+        ...timing,
+      });
     },
   },
   operators: { defaultRounds: 20, isQuorateOnly: true, create: () => new OperatorFaults(args) },

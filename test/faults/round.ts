@@ -23,6 +23,7 @@ import { agreedLedger, disarm, expectHealthy, leasesEnded } from './final-checks
 import { History } from './history.ts';
 import { NAMESPACE_CONDITIONS, NamespaceNetwork } from './network/namespaces.ts';
 import { PROXY_CONDITIONS, ProxyNetwork } from './network/proxy-network.ts';
+import { paddingSuffix } from './padding.ts';
 import { planRound, type RoundPlan, type Step } from './plan.ts';
 import { Traffic } from './traffic/traffic.ts';
 
@@ -35,6 +36,8 @@ export interface ClusterFaultOptions extends Pick<
   readonly roundTripMs?: number | undefined;
   /** Names of faults. Default: all that this machine can inject. */
   readonly only?: readonly string[] | undefined;
+  /** Makes some values large, up to this size. */
+  readonly valueBytesMax?: number | undefined;
   /** Faults per round. */
   readonly steps?: number;
   /** After the faults, the clients continue until this is true. A slow machine then checks as much as a fast one. */
@@ -73,7 +76,9 @@ export class ClusterFaults implements FaultType {
 
   async run(round: Round): Promise<string> {
     const plan = planRound(round.seed, round.number, this.#faults, this.#options.steps);
-    const history = new History();
+    const { valueBytesMax } = this.#options;
+    const sizes = new SeededRandom(round.seed + round.number);
+    const history = new History(() => (valueBytesMax === undefined ? '' : paddingSuffix(sizes, valueBytesMax)));
     let ledger: Ledger | undefined;
     try {
       ledger = await play(plan, this.#options, history, round);

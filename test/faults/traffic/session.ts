@@ -13,6 +13,7 @@ import {
   type RangeQuery,
   type Request,
 } from '../history.ts';
+import { padded } from '../padding.ts';
 
 /** The client's request timeout. */
 const REQUEST_TIMEOUT_MS = 2500;
@@ -161,10 +162,10 @@ function noteError(operation: Operation, error: unknown): void {
 
 function putRequest({ key, value, lease }: Extract<Change, { kind: 'put' }>): {
   key: string;
-  value: string;
+  value: Buffer;
   lease?: bigint;
 } {
-  return lease === undefined ? { key, value } : { key, value, lease };
+  return { key, value: padded(value), ...(lease !== undefined && { lease }) };
 }
 
 function changeOp(change: Change): RequestOp {
