@@ -18,6 +18,8 @@ export default defineConfig({
     hookTimeout: 120_000,
     expect: { poll: { timeout: WAIT_MS } },
     pool: 'forks',
+    // Servers inherit it.
+    env: { QUORATE_POISON_BUFFERS: '1' },
     // grpc-js sends an IP address as the TLS server name.
     execArgv: ['--disable-warning=DEP0123'],
     reporters: [new SummaryReporter(), process.env['TEST_REPORTER'] ?? 'minimal'],

@@ -23,6 +23,7 @@ const LEVELS: Record<string, number> = {
   server: 5,
   'tools/undo': 5,
   'tools/doctor': 5,
+  'adapters/buffers': 5,
   'adapters/x509': 5,
   'adapters/backup': 6,
   'adapters/storage': 6,

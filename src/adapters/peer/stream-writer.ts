@@ -159,11 +159,12 @@ export function streamOf(message: Message): StreamKind {
 const FRAMED_BYTES_MAX = 4000;
 const CR = 0x0d;
 const LF = 0x0a;
+const LINE_END = Buffer.of(CR, LF);
 
 /**
- * Writes the next part of a response whose headers are sent. A short part is framed here and written at once. Node
- * would split it into four socket writes and defer them to the next tick, so a follower would wait for its entries
- * while the leader applies earlier ones. `segments` must not be empty.
+ * Writes the next part of a response whose headers are sent, at once and as one chunk. Node would split each segment
+ * into four socket writes and defer them to the next tick, so a follower would wait for its entries while the leader
+ * applies earlier ones.
  */
 export function writeBodyPart(
   response: ServerResponse,
@@ -171,13 +172,18 @@ export function writeBodyPart(
   done: (error?: Error | null) => void,
 ): void {
   const { socket } = response;
-  const bytes = segments.at(-1) as Uint8Array;
-  // Node gathers these and the last one into a single system call.
-  for (let at = 0; at < segments.length - 1; at++) response.write(segments[at]);
+  const length = segments.reduce((sum, segment) => sum + segment.length, 0);
   // A corked response buffers earlier parts, which this one must not overtake.
-  const isDirect = response.chunkedEncoding && !response.writableCorked && socket?.writable === true;
-  if (isDirect && bytes.length > 0 && bytes.length <= FRAMED_BYTES_MAX) socket.write(chunkOf(bytes), done);
-  else response.write(bytes, done);
+  const isDirect = response.chunkedEncoding && !response.writableCorked && socket?.writable === true && length > 0;
+  if (!isDirect) response.write(Buffer.concat(segments), done);
+  else if (segments.length === 1 && length <= FRAMED_BYTES_MAX) socket.write(chunkOf(segments[0] as Uint8Array), done);
+  else {
+    socket.cork();
+    socket.write(Buffer.from(`${length.toString(16)}\r\n`, 'latin1'));
+    for (const segment of segments) socket.write(segment);
+    socket.write(LINE_END, done);
+    socket.uncork();
+  }
 }
 
 /** A chunk of HTTP/1.1: a line with the length in hex, then a line with the bytes. */

@@ -1,13 +1,9 @@
 /** Buffers the chunks received from a socket, and reads protocol fields from them. Memory use is bounded by the input. */
 import { EMPTY, concatBytes } from '#core/base/bytes.ts';
-import { Slab } from '#core/base/slab.ts';
 
 /** Small chunks are merged, so that a sender cannot cause one allocation per byte. */
 const SMALL_BYTES = 512;
 const JOINED_BYTES_MAX = 4096;
-
-/** Most values read are log entries, which are freed in arrival order and so suit a slab. */
-const SLAB = new Slab(64 * 1024, 4 * 1024);
 
 export class ChunkBuffer {
   /** No chunk is empty. */
@@ -52,7 +48,7 @@ export class ChunkBuffer {
   bytes(count: number): Uint8Array | undefined {
     if (count > this.#length) return undefined;
     if (count === 0) return EMPTY;
-    const out = SLAB.take(count);
+    const out = new Uint8Array(count);
     for (let filled = 0; filled < count;) {
       const first = this.#chunks[0] as Uint8Array;
       const part = first.subarray(this.#at, this.#at + count - filled);

@@ -5,7 +5,7 @@ import type { Message } from '#core/gen/raftpb.ts';
 
 const CAPACITY_BYTES_MIN = 256;
 /** Below this size, one copy is cheaper than another segment. */
-const SHARED_BYTES_MIN = 16 * 1024;
+const SHARED_BYTES_MIN = 4096;
 const BUFFERS = new Slab(64 * 1024, 4 * 1024);
 
 /** How many bytes of the messages a FrameBuffer needs no capacity for. */

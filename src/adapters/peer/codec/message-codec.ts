@@ -1,6 +1,5 @@
 /** The message stream (etcd-behaviour §9.2): each message is its length in eight bytes, big endian, and its protobuf bytes. */
 import { MessageType, decodeMessage, type Message, type MessageInit } from '#core/gen/raftpb.ts';
-import { ChunkBuffer } from './chunk-buffer.ts';
 import type { FrameBuffer } from './frame-buffer.ts';
 import { putMessage } from './framing.ts';
 import {
@@ -10,6 +9,7 @@ import {
   type StreamDecoder,
   type StreamEncoder,
 } from './stream-codec.ts';
+import { StreamInput } from './stream-input.ts';
 
 const LINK_HEARTBEAT: MessageInit = { type: MessageType.MsgHeartbeat };
 
@@ -24,7 +24,7 @@ export class MessageEncoder implements StreamEncoder {
 }
 
 export class MessageDecoder implements StreamDecoder {
-  readonly #input = new ChunkBuffer();
+  readonly #input = new StreamInput();
   readonly #bytesMax: number;
   /** Length of the message that is being read; undefined between messages. */
   #awaited: number | undefined;

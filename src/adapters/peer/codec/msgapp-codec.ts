@@ -11,7 +11,6 @@
  */
 import { EMPTY } from '#core/base/bytes.ts';
 import { MessageType, decodeEntry, decodeMessage, type Entry, type Message } from '#core/gen/raftpb.ts';
-import { ChunkBuffer } from './chunk-buffer.ts';
 import type { FrameBuffer } from './frame-buffer.ts';
 import { putEntry, putMessage } from './framing.ts';
 import {
@@ -22,6 +21,7 @@ import {
   type StreamDecoder,
   type StreamEncoder,
 } from './stream-codec.ts';
+import { StreamInput } from './stream-input.ts';
 
 const FrameType = { Heartbeat: 0, Entries: 1, Message: 2 } as const;
 
@@ -84,7 +84,7 @@ export class MsgAppDecoder implements StreamDecoder {
   readonly #from: bigint;
   readonly #to: bigint;
   readonly #bytesMax: number;
-  readonly #input = new ChunkBuffer();
+  readonly #input = new StreamInput();
   readonly #tracked = new Tracked();
   #state: 'type' | 'count' | 'entry' | 'commit' | 'message' = 'type';
   /** Size of the entry or message being read; undefined while that is not known. */

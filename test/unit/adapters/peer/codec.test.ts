@@ -94,7 +94,7 @@ const appends: fc.Arbitrary<Message[]> = fc
 const cuts = fc.array(fc.integer({ min: 1, max: 60 }), { maxLength: 200 });
 
 describe('framing', () => {
-  const dataLength = fc.constantFrom(0, 1, 120, 127, 128, 16_370, 16_383, 16_384, 70_000);
+  const dataLength = fc.constantFrom(0, 1, 120, 127, 128, 4095, 4096, 16_370, 16_383, 16_384, 70_000);
 
   function sized(bytes: Uint8Array): Buffer {
     const length = Buffer.alloc(8);
@@ -113,7 +113,7 @@ describe('framing', () => {
         const segments = out.segments();
         const expected = [encodeMessage(message), ...entries.map((each) => encodeEntry(each))].map(sized);
         expect(Buffer.concat(segments).equals(Buffer.concat(expected))).toBe(true);
-        const large = entries.map(({ data }) => data).filter(({ length }) => length >= 16_384);
+        const large = entries.map(({ data }) => data).filter(({ length }) => length >= 4096);
         expect(large.every((data) => segments.includes(data))).toBe(true);
         expect(sharedBytes([message])).toBe(Buffer.concat(large).length);
       }),
