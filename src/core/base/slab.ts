@@ -39,7 +39,8 @@ export class Slab {
 
 /** V8 allocates arrays up to this size in its own heap, which is fast. */
 const HEAP_BYTES_MAX = 64;
-const COPIES = new Slab(64 * 1024, 16 * 1024);
+/** A larger copy has its own buffer, which a watch event can reference. */
+const COPIES = new Slab(64 * 1024, 4096);
 
 /** Copies bytes out of a buffer that will be reused. A medium-sized copy is part of a slab: see Slab. */
 export function copyRange(bytes: Uint8Array, start: number, end: number): Uint8Array {

@@ -8,8 +8,8 @@ export interface Segments {
 
 export type Encoded = Uint8Array | Segments;
 
-/** A shorter message fits into one HTTP/2 frame, which is cheaper to send from one array. */
-export const SEGMENTED_BYTES_MIN = 16 * 1024;
+/** A shorter message is cheaper to send from one array. */
+export const SEGMENTED_BYTES_MIN = 8 * 1024;
 /** A shorter array is cheaper to copy than to queue. */
 const REFERENCED_BYTES_MIN = 4096;
 

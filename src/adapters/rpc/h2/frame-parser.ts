@@ -1,9 +1,21 @@
 /**
- * Splits the bytes from a socket into frames. Frames are passed on as ranges of the received chunk (zero-copy). Only a
- * frame that spans chunks is copied into its own buffer.
+ * Splits the bytes from a socket into frames. Frames are passed on as ranges of the received chunk (zero-copy). A
+ * large DATA frame that spans chunks is passed on as several frames. Any other such frame is copied into its own buffer.
  */
 
-import { ConnectionError, ErrorCode, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, PREFACE, protocolError } from './protocol.ts';
+import {
+  ConnectionError,
+  ErrorCode,
+  Flag,
+  FRAME_BYTES_MAX,
+  FRAME_HEADER_BYTES,
+  FrameType,
+  PREFACE,
+  protocolError,
+} from './protocol.ts';
+
+/** A shorter first part would pass for a small request, which needs no admission. */
+const FIRST_PART_BYTES_MIN = 2048;
 
 export interface FrameSink {
   /** The payload is buf[start, end), and the sink may retain it. Throws ConnectionError to close the connection. */
@@ -17,6 +29,8 @@ export class FrameParser {
   /** An incomplete frame. Once the header has arrived, the buffer has the frame's full size. */
   #partial: Buffer | undefined;
   #partialBytes = 0;
+  /** The DATA frame that is being passed on in parts. */
+  #split: { readonly flags: number; readonly streamId: number; leftBytes: number } | undefined;
 
   constructor(sink: FrameSink) {
     this.#sink = sink;
@@ -33,6 +47,7 @@ export class FrameParser {
   feed(chunk: Buffer, isDone: () => boolean): number {
     let at = this.isPrefaceComplete ? 0 : this.#preface(chunk);
     if (this.#partial !== undefined) at = this.#completePartial(chunk, at);
+    else at = this.#emitPart(chunk, at);
     const end = chunk.length;
     while (end - at >= FRAME_HEADER_BYTES) {
       if (isDone()) return at;
@@ -56,9 +71,26 @@ export class FrameParser {
   #startPartial(chunk: Buffer, at: number): void {
     const have = chunk.length - at;
     const size = have >= FRAME_HEADER_BYTES ? FRAME_HEADER_BYTES + payloadLength(chunk, at) : FRAME_HEADER_BYTES;
+    const flags = chunk[at + 4] as number;
+    if (have >= FIRST_PART_BYTES_MIN && chunk[at + 3] === FrameType.Data && (flags & Flag.Padded) === 0) {
+      this.#split = { flags, streamId: streamIdAt(chunk, at), leftBytes: size - FRAME_HEADER_BYTES };
+      this.#emitPart(chunk, at + FRAME_HEADER_BYTES);
+      return;
+    }
     this.#partial = Buffer.allocUnsafe(size);
     chunk.copy(this.#partial, 0, at);
     this.#partialBytes = have;
+  }
+
+  /** Passes on what the chunk has of the split frame, and returns the offset after it. */
+  #emitPart(chunk: Buffer, at: number): number {
+    const split = this.#split;
+    if (split === undefined || at === chunk.length) return at;
+    const end = Math.min(chunk.length, at + split.leftBytes);
+    split.leftBytes -= end - at;
+    if (split.leftBytes === 0) this.#split = undefined;
+    this.#sink.frame(FrameType.Data, split.leftBytes === 0 ? split.flags : 0, split.streamId, chunk, at, end);
+    return end;
   }
 
   /** Returns the offset in `chunk` after the bytes of the partial frame. */
@@ -85,13 +117,18 @@ export class FrameParser {
   }
 
   #emit(buf: Buffer, at: number, end: number): void {
-    const streamId =
-      (((buf[at + 5] as number) & 0x7f) << 24) |
-      ((buf[at + 6] as number) << 16) |
-      ((buf[at + 7] as number) << 8) |
-      (buf[at + 8] as number);
+    const streamId = streamIdAt(buf, at);
     this.#sink.frame(buf[at + 3] as number, buf[at + 4] as number, streamId, buf, at + FRAME_HEADER_BYTES, end);
   }
+}
+
+function streamIdAt(buf: Buffer, at: number): number {
+  return (
+    (((buf[at + 5] as number) & 0x7f) << 24) |
+    ((buf[at + 6] as number) << 16) |
+    ((buf[at + 7] as number) << 8) |
+    (buf[at + 8] as number)
+  );
 }
 
 function payloadLength(buf: Buffer, at: number): number {

@@ -8,6 +8,7 @@
 import type { Socket } from 'node:net';
 import { type FramedBlock, STRIDE_BYTES } from '#core/base/framed-block.ts';
 import { releaseShared } from '#core/base/shared-memory.ts';
+import { poison } from '../../buffers/scratch.ts';
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameType } from './protocol.ts';
 import type { ErrorCode } from './protocol.ts';
 import { LARGE_TLS_WRITE_CHUNK_BYTES, SMALL_WRITE_CHUNK_BYTES, WRITE_CHUNK_BYTES } from './socket-capacity.ts';
@@ -295,6 +296,7 @@ export class FrameWriter {
  * every few large responses.
  */
 function release(chunk: Buffer): void {
+  poison(chunk);
   const spare = spareChunks.get(chunk.length);
   if (spare !== undefined && spare.length * chunk.length < SPARE_BYTES_MAX) spare.push(chunk);
   else (chunk.buffer as ArrayBuffer).transfer(0);

@@ -1,6 +1,7 @@
 /** One gRPC call as an HTTP/2 stream: its state, its send and receive windows, and its frames. */
 
 import { Code, etcdError, type EtcdError } from '#core/base/etcd-error.ts';
+import { MARGINED_BYTES_MIN } from '#core/base/margins.ts';
 import type { OwedVisitor } from '#server/callers/evictor.ts';
 import type { Lane, Permit } from '#server/callers/lane.ts';
 import { REQUEST_COPIES } from '#server/callers/memory-pool.ts';
@@ -12,6 +13,7 @@ import { STREAM_WINDOW_BYTES } from './connection-stream.ts';
 import type { ConnectionStream, StreamOwner } from './connection-stream.ts';
 import { MESSAGE_PREFIX_BYTES } from './frame-writer.ts';
 import { Inbound } from './inbound.ts';
+import { requestCopy } from './message-assembler.ts';
 import { Outbound } from './outbound.ts';
 import { ErrorCode, FRAME_BYTES_MAX, Flag } from './protocol.ts';
 import type { RequestHeaders } from './request-headers.ts';
@@ -119,8 +121,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     this.#owner.movedBytes += frameBytes;
     if (this.#inbound === undefined && isOneMessage(buf, start, end)) {
       const message = buf.subarray(start + MESSAGE_PREFIX_BYTES, end);
-      // Copy unless the request ends here: the call may retain the message, and a view would pin the receive buffer.
-      this.#receiver?.message(isEnd ? message : new Uint8Array(message));
+      // A view would pin the receive buffer while a streaming call retains it, or while a large write is pending.
+      this.#receiver?.message(isEnd && message.length < MARGINED_BYTES_MIN ? message : requestCopy(message));
     } else {
       this.#input().data(buf, start, end);
       if (this.#upload !== undefined && !this.#needsUpload(this.#upload)) this.#endUpload();

@@ -4,9 +4,10 @@
  */
 
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import { MARGINS_BYTES } from '#core/base/margins.ts';
 import type { CallReceiver } from '../transport.ts';
 import { decompress } from './decompress.ts';
-import { MessageAssembler } from './message-assembler.ts';
+import { MessageAssembler, requestCopy } from './message-assembler.ts';
 import type { MessageSink } from './message-assembler.ts';
 
 interface QueuedMessage {
@@ -156,8 +157,5 @@ export class Inbound implements MessageSink {
 
 /** Copies a view, which would otherwise pin its entire receive buffer. */
 function ownCopy(bytes: Buffer): Buffer {
-  if (bytes.length === bytes.buffer.byteLength) return bytes;
-  const copy = Buffer.allocUnsafeSlow(bytes.length);
-  bytes.copy(copy);
-  return copy;
+  return bytes.length + MARGINS_BYTES >= bytes.buffer.byteLength ? bytes : requestCopy(bytes);
 }

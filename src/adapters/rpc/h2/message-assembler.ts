@@ -1,16 +1,23 @@
 /** Reassembles gRPC messages from the DATA frames of a stream. */
 
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import { MARGINED_BYTES_MIN, MARGINS_BYTES, withinMargins } from '#core/base/margins.ts';
 import { messageTooLarge } from '../dispatcher.ts';
 import { STREAM_WINDOW_BYTES } from './connection-stream.ts';
 import { MESSAGE_PREFIX_BYTES } from './frame-writer.ts';
 
-/**
- * A message's buffer starts at most this large, whatever length the client declares, and grows by a factor of GROWTH as
- * data arrives.
- */
-const FIRST_ALLOCATION_BYTES = 64 * 1024;
-const GROWTH = 8;
+/** A buffer for a complete request, which can become its log entry. */
+function requestBuffer(length: number): Buffer {
+  if (length < MARGINED_BYTES_MIN) return Buffer.allocUnsafeSlow(length);
+  return withinMargins(Buffer.allocUnsafeSlow(length + MARGINS_BYTES));
+}
+
+/** Copies a request out of its receive buffer. */
+export function requestCopy(request: Uint8Array): Buffer {
+  const copy = requestBuffer(request.length);
+  copy.set(request);
+  return copy;
+}
 
 export interface MessageSink {
   /** `bytes` may be a view of a receive buffer. */
@@ -92,7 +99,8 @@ export class MessageAssembler {
       return -1;
     }
     if (MESSAGE_PREFIX_BYTES + this.#length > STREAM_WINDOW_BYTES) this.#sink.reserve?.(this.#length);
-    this.#body = Buffer.allocUnsafeSlow(Math.min(this.#length, FIRST_ALLOCATION_BYTES));
+    // The client can exceed the first window only once the memory of its message is reserved.
+    this.#body = requestBuffer(Math.min(this.#length, STREAM_WINDOW_BYTES));
     this.#bodyBytes = 0;
     if (this.#length === 0) this.#complete(this.#body);
     return at;
@@ -110,9 +118,9 @@ export class MessageAssembler {
   #bodyOf(bytes: number): Buffer {
     const body = this.#body as Buffer;
     if (bytes <= body.length) return body;
-    const larger = Buffer.allocUnsafeSlow(Math.min(this.#length, Math.max(bytes, body.length * GROWTH)));
+    const larger = requestBuffer(this.#length);
     body.copy(larger, 0, 0, this.#bodyBytes);
-    // Free the old buffer now. Uncollected, the old buffers could use as much memory as the message itself.
+    // The sink has never seen the first buffer.
     (body.buffer as ArrayBuffer).transfer(0);
     this.#body = larger;
     return larger;
