@@ -9,6 +9,7 @@ import { createRequire } from 'node:module';
 import { crc32 as zlibCrc32 } from 'node:zlib';
 import { crc32cRange as portableCrc32c } from '#core/base/crc32c.ts';
 import type { RunningChecksum } from '#core/mvcc/visitors.ts';
+import { copyInto } from '../buffers/scratch.ts';
 
 /** Below this length, calling the add-on costs more than it saves. */
 export const NATIVE_BYTES_MIN = 512;
@@ -64,7 +65,7 @@ export class GatheredCrc32c implements RunningChecksum {
 
   take(bytes: Uint8Array, start: number, end: number): void {
     if (this.#length + end - start <= GATHERED_BYTES) {
-      this.#gathered.set(bytes.subarray(start, end), this.#length);
+      copyInto(this.#gathered, this.#length, bytes, start, end);
       this.#length += end - start;
     } else {
       this.#crc = crc32cRange(this.value, bytes, start, end);

@@ -59,9 +59,24 @@ export interface Cursor {
   visitKey(visitor: ValueVisitor): void;
   /** As compareBytes(this.key, key), without a copy of this one. */
   compareKey(key: Uint8Array): number;
+  /**
+   * Visits the current row and those after it that are stored with it, all below `before`. Returns their number, and
+   * stays on the last. After 0, the caller must visit the current row itself.
+   */
+  visitShortRows?(visitor: RowVisitor, before?: Uint8Array): number;
+  /** As value.length, without verifying or copying the value. */
+  valueBytes?(): number;
 }
 
-/** Receives a value without a copy. `bytes` from `start` to `end` are valid only during the call. */
+/** As ValueVisitor, for a key that its value follows directly. */
+export interface RowVisitor {
+  takeRow(bytes: Uint8Array, keyStart: number, valueStart: number, end: number): void;
+}
+
+/**
+ * Receives a value without a copy. `bytes` from `start` to `end` are valid only during the call, and only until the
+ * visitor reads any table.
+ */
 export interface ValueVisitor {
   take(bytes: Uint8Array, start: number, end: number): void;
 }

@@ -12,6 +12,7 @@ import { RevisionHasher } from './revision-hasher.ts';
 import { FINISHED_COMPACT_REV, encodeMetaRevision } from './meta.ts';
 import { encodeRevision } from './revision.ts';
 import type { VersionLinks } from './version-links.ts';
+import type { RunningChecksum } from './visitors.ts';
 import type { WriteBuffer } from './write-buffer.ts';
 
 export interface CompactionPlan extends Omit<CompactionScan, 'position'> {
@@ -21,6 +22,8 @@ export interface CompactionPlan extends Omit<CompactionScan, 'position'> {
    * complete.
    */
   readonly hashes: boolean;
+  /** A faster implementation than the core's own. */
+  readonly checksum?: RunningChecksum | undefined;
   /** Called for each deleted version or tombstone, with its key in `hist`. */
   readonly onDeleted: (histRow: Uint8Array, valueBytes: number) => void;
   /** Called once all dead rows are deleted, before the job's last step returns. */
@@ -57,8 +60,9 @@ export class CompactionJob implements Job<number> {
     this.#buffer = buffer;
     this.#plan = plan;
     this.#position = encodeRevision(Math.max(plan.from, 0), 0);
-    const { from: compactRevision, to: hashRevision } = plan;
-    if (plan.hashes) this.#hasher = new RevisionHasher({ hashRevision, compactRevision }, { tombstonesAreKept: true });
+    const { from: compactRevision, to: hashRevision, checksum } = plan;
+    if (plan.hashes)
+      this.#hasher = new RevisionHasher({ hashRevision, compactRevision }, { tombstonesAreKept: true, checksum });
   }
 
   /** Ends early once the `budget` is used up. */
@@ -99,8 +103,7 @@ export class CompactionJob implements Job<number> {
     if (charged?.budget === budget && equalBytes(charged.key, deleted)) budget.leftBytes += charged.bytes;
     const rows = this.#buffer.cursor('rev');
     const hasNext = rows.seek(deleted);
-    let rowBytes = 0;
-    if (hasNext) rows.visitValue({ take: (_bytes, start, end) => (rowBytes = end - start) });
+    const rowBytes = hasNext ? rows.valueBytes() : 0;
     const bytes = Math.max(rowBytes, Math.min(BLOCK_BYTES, BLOCK_ROWS * rowBytes));
     this.#charged = { key: hasNext ? rows.key : EMPTY, bytes, budget };
     budget.leftBytes -= bytes;

@@ -1,13 +1,13 @@
 /** Rows in memory over rows in the backend: what the write buffer and its snapshots read through. */
 import { assert } from '../base/assert.ts';
 import { compareBytes } from '../base/bytes.ts';
-import type { ValueVisitor, Cursor, Reader, Table } from './backend.ts';
+import type { ValueVisitor, Cursor, Reader, RowVisitor, Table } from './backend.ts';
 import type { Layer } from './layer.ts';
 import type { RowCursor } from './sorted-rows.ts';
 import { DELETED } from './row-bytes.ts';
 
 /** A pooled cursor. Close it, or the view accumulates cursors. */
-export interface ScanCursor extends Cursor {
+export interface ScanCursor extends Required<Cursor> {
   /** Call once. The cursor must not be used afterwards, but bytes taken from it stay valid. */
   close(): void;
 }
@@ -138,6 +138,17 @@ class OverlayCursor implements ScanCursor {
   visitKey(visitor: ValueVisitor): void {
     if (this.#current === undefined) this.#base.visitKey(visitor);
     else visitor.take(this.#current.key, 0, this.#current.key.length);
+  }
+
+  visitShortRows(visitor: RowVisitor, before?: Uint8Array): number {
+    if (this.#current !== undefined) return 0;
+    const overlaid = this.#overlayLive ? this.#least()?.key : undefined;
+    const isEarlier = overlaid !== undefined && (before === undefined || compareBytes(overlaid, before) < 0);
+    return this.#base.visitShortRows?.(visitor, isEarlier ? overlaid : before) ?? 0;
+  }
+
+  valueBytes(): number {
+    return (this.#current === undefined ? this.#base.valueBytes?.() : undefined) ?? this.value.length;
   }
 
   compareKey(key: Uint8Array): number {

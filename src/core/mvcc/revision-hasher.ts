@@ -1,7 +1,7 @@
 /** The scan of table `rev` that computes HashKV. See etcd-behaviour §2.11. */
 import { assert } from '../base/assert.ts';
 import { utf8Encode } from '../base/utf8.ts';
-import type { Cursor } from './backend.ts';
+import type { Cursor, RowVisitor } from './backend.ts';
 import { Checksum, hashRow, type RunningChecksum } from './visitors.ts';
 import { histMain, histSameKey, histSub } from './key-index.ts';
 import { END, LIVE, type LiveScan, liveScan } from './live-scan.ts';
@@ -50,6 +50,7 @@ export class RevisionHasher {
   /** Rows of `rev` before this are done. */
   #position: Uint8Array = FIRST_KEY;
   readonly #checksum: RunningChecksum;
+  readonly #rowHasher: RowVisitor = { takeRow: (bytes, start, _, end) => this.#checksum.take(bytes, start, end) };
   readonly #version = new RowVersion();
 
   constructor(bounds: HashBounds, { tombstonesAreKept, checksum = new Checksum() }: HasherOptions) {
@@ -129,7 +130,10 @@ export class RevisionHasher {
     let done = 0;
     for (; isRow && done < units && this.#replaced?.isComplete !== false; done++) {
       isUncompacted ||= rows.compareKey(uncompacted) >= 0;
-      if (isUncompacted || this.#isKept(history, rows)) hashRow(rows, this.#checksum);
+      const together =
+        isUncompacted && this.#withTombstones === undefined ? rows.visitShortRows(this.#rowHasher, end) : 0;
+      if (together > 0) done += together - 1;
+      else if (isUncompacted || this.#isKept(history, rows)) hashRow(rows, this.#checksum);
       if (isUncompacted && this.#withTombstones !== undefined) hashRow(rows, this.#withTombstones);
       isRow = rows.next() && rows.compareKey(end) < 0;
     }

@@ -35,6 +35,7 @@ import { StagedTxn } from './staged-txn.ts';
 import type { Snapshot } from './snapshot.ts';
 import { kvAt, prevKvOf, versionAt } from './version-lookup.ts';
 import { VersionLinks } from './version-links.ts';
+import type { RunningChecksum } from './visitors.ts';
 import type { WriteBuffer } from './write-buffer.ts';
 import { type TxnHost, WriteTxn } from './write-txn.ts';
 
@@ -290,7 +291,7 @@ export class MvccStore implements RangeSource {
    * because a compaction may have been accepted meanwhile or left unfinished. The deletes accumulate in the write
    * buffer, so flush as the job runs. With `wantsHash`, the job first reads the entire store for compactionHashes.
    */
-  compactionJob(wantsHash = true): CompactionJob | undefined {
+  compactionJob(wantsHash = true, checksum?: RunningChecksum): CompactionJob | undefined {
     if (this.#compacting || this.#finishedCompactRev === this.#compactRev) return undefined;
     this.#compacting = true;
     const hashes = wantsHash && this.#hashesNextCompaction;
@@ -299,6 +300,7 @@ export class MvccStore implements RangeSource {
       from: this.#finishedCompactRev,
       to: this.#compactRev,
       hashes,
+      checksum,
       links: this.#links,
       onDeleted: (histRow, valueBytes) => this.observer?.compacted(histRow, valueBytes),
       onFinished: (revision, hash, deletedRows) => {

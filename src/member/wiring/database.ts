@@ -12,6 +12,7 @@ import { handOver } from '#server/api/leadership.ts';
 import { MaintenanceApi } from '#server/api/maintenance-api.ts';
 import { copyCheck } from '#server/integrity/copy-check.ts';
 import { DatabaseSnapshots } from '#adapters/storage/bbolt/database-snapshots.ts';
+import { GatheredCrc32c } from '#adapters/storage/checksums.ts';
 import { appliedRows, stampApplied } from '#server/state/applied-state.ts';
 import { memoryOf } from '../bootstrap/member-state.ts';
 import { appliedNow } from './consensus.ts';
@@ -48,7 +49,10 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
       jobs,
       logger: logger.child('compactor'),
       nextJob: () =>
-        store.compactionJob(config.featureGates.CompactHashCheck || state.backend.sizeInUseBytes() <= HASHED_BYTES_MAX),
+        store.compactionJob(
+          config.featureGates.CompactHashCheck || state.backend.sizeInUseBytes() <= HASHED_BYTES_MAX,
+          new GatheredCrc32c(),
+        ),
       holds: new RevisionHolds({
         clock,
         compactRev: () => store.compactRev,

@@ -30,12 +30,12 @@ export class DatabaseWriter {
   readonly #file: DatabaseFile;
   readonly #buckets: { name: Uint8Array; root: number | undefined }[] = [];
   readonly #pages: PageAppender;
-  readonly #isLayoutOnly: boolean;
+  readonly isLayoutOnly: boolean;
   #tree: TreeWriter | undefined;
 
   /** With `isLayoutOnly`, only the size and the first HEAD_BYTES are correct. */
   constructor(file: DatabaseFile, { isLayoutOnly } = { isLayoutOnly: false }) {
-    this.#isLayoutOnly = isLayoutOnly;
+    this.isLayoutOnly = isLayoutOnly;
     this.#file = file;
     this.#pages = new PageAppender(file, FIRST_DATA_PAGE);
   }
@@ -54,6 +54,12 @@ export class DatabaseWriter {
   add(key: Uint8Array, value: Uint8Array): void {
     assert(this.#tree !== undefined, 'row outside of a bucket');
     this.#tree.add(key, value, 0);
+  }
+
+  /** As add(), for a RowVisitor. A layout does not read `bytes`. */
+  takeRow(bytes: Uint8Array, keyStart: number, valueStart: number, end: number): void {
+    assert(this.#tree !== undefined, 'row outside of a bucket');
+    this.#tree.takeRow(bytes, keyStart, valueStart, end);
   }
 
   endBucket(): void {
@@ -83,6 +89,6 @@ export class DatabaseWriter {
   }
 
   #newTree(): TreeWriter {
-    return new TreeWriter(this.#pages, this.#isLayoutOnly);
+    return new TreeWriter(this.#pages, this.isLayoutOnly);
   }
 }

@@ -1,6 +1,7 @@
 /** Fills one branch or leaf page, element by element, in key order. */
 import { assert } from '#core/base/assert.ts';
 import { putUint32LE, putUint64LE } from '#core/base/bytes.ts';
+import { copyInto } from '../../buffers/scratch.ts';
 import { ELEMENT_BYTES, PAGE_BRANCH, PAGE_BYTES, PAGE_HEADER_BYTES, PAGE_LEAF, writePageHeader } from './format.ts';
 
 /** The count of a page is 16 bits; the highest value has a meaning of its own in freelists. */
@@ -38,31 +39,44 @@ export class PageBuilder {
   }
 
   /** Whether one more element fits. A branch always takes two and a leaf one, with overflow pages if necessary. */
-  fits(key: Uint8Array, value: Uint8Array): boolean {
+  fits(rowBytes: number): boolean {
     const { count } = this;
     if (count >= ELEMENTS_MAX) return false;
     const minimum = this.#flags === PAGE_BRANCH ? 2 : 1;
-    const [bytes, capacity] = [this.#bytes(), this.#pages() * PAGE_BYTES];
-    const grown = bytes + ELEMENT_BYTES + key.length + value.length;
+    const bytes = this.#bytes();
+    const capacity = this.#pages() * PAGE_BYTES;
+    const grown = bytes + ELEMENT_BYTES + rowBytes;
     if (count < minimum || grown <= PAGE_BYTES) return true;
     return this.#flags === PAGE_LEAF && grown <= LEAF_BYTES_MAX && capacity - bytes > capacity * WASTE_SHARE_MAX;
   }
 
   add(key: Uint8Array, value: Uint8Array, number: number): void {
+    const at = this.#reserve(key.length, value.length, number);
+    if (this.#isLayoutOnly) return;
+    this.#page.set(key, at);
+    this.#page.set(value, at + key.length);
+  }
+
+  /** See RowVisitor. A layout does not read `bytes`. */
+  takeRow(bytes: Uint8Array, keyStart: number, valueStart: number, end: number): void {
+    const at = this.#reserve(valueStart - keyStart, end - valueStart, 0);
+    if (!this.#isLayoutOnly) copyInto(this.#page, at, bytes, keyStart, end);
+  }
+
+  /** Returns the offset for the key and the value. */
+  #reserve(keyBytes: number, valueBytes: number, number: number): number {
     const at = this.#dataBytes;
     const fields = FIELDS * this.count++;
-    this.#fields[fields] = key.length;
-    this.#fields[fields + 1] = value.length;
+    this.#fields[fields] = keyBytes;
+    this.#fields[fields + 1] = valueBytes;
     this.#fields[fields + 2] = number;
-    this.#dataBytes += key.length + value.length;
+    this.#dataBytes += keyBytes + valueBytes;
     if (this.#bytes() > this.#page.length) {
       const grown = new Uint8Array(Math.max(this.#pages() * PAGE_BYTES, 2 * this.#page.length));
       grown.set(this.#page.subarray(0, at));
       this.#page = grown;
     }
-    if (this.#isLayoutOnly) return;
-    this.#page.set(key, at);
-    this.#page.set(value, at + key.length);
+    return at;
   }
 
   /** The bytes of the page, its overflow included, as page `id`; good until the next add(). The builder is empty afterwards. */

@@ -2,7 +2,8 @@
 import { must } from '#core/base/assert.ts';
 import { EMPTY, compareBytes } from '#core/base/bytes.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
-import type { ValueVisitor, Cursor, Table } from '#core/mvcc/backend.ts';
+import type { ValueVisitor, Table } from '#core/mvcc/backend.ts';
+import type { ScanCursor } from '#core/mvcc/overlay.ts';
 import type { Snapshot } from '#core/mvcc/snapshot.ts';
 import type { Job } from '#core/ports/job.ts';
 import type { DatabaseWriter } from './database-writer.ts';
@@ -59,7 +60,7 @@ export class SnapshotJob implements Job<number> {
   readonly #writer: DatabaseWriter;
   readonly #meta: MetaRows;
   #bucket = 0;
-  #cursor: Cursor | undefined;
+  #cursor: ScanCursor | undefined;
   readonly #key = new KeyCopy();
   readonly #row: RowAdder;
   #sizeBytes: number | undefined;
@@ -73,13 +74,15 @@ export class SnapshotJob implements Job<number> {
   }
 
   step(units: number): boolean {
-    for (let left = units; left > 0; left--) {
+    for (let left = units; left > 0;) {
       const bucket = BUCKETS[this.#bucket];
       if (bucket === undefined) {
         this.#sizeBytes = this.#writer.finish();
         return true;
       }
-      if (!this.#copyRow(bucket.name, bucket.table)) this.#bucket++;
+      const rows = this.#copyRows(bucket.name, bucket.table);
+      if (rows === 0) this.#bucket++;
+      left -= Math.max(rows, 1);
     }
     return false;
   }
@@ -93,11 +96,11 @@ export class SnapshotJob implements Job<number> {
     this.#snapshot.release();
   }
 
-  /** False when the bucket is complete. */
-  #copyRow(name: string, table: Table): boolean {
+  /** Returns their number; 0 when the bucket is complete. */
+  #copyRows(name: string, table: Table): number {
     if (table === 'meta') {
       this.#copyMeta(name);
-      return false;
+      return 0;
     }
     if (this.#cursor === undefined) {
       this.#writer.beginBucket(name);
@@ -106,15 +109,19 @@ export class SnapshotJob implements Job<number> {
     } else if (!this.#cursor.next()) {
       return this.#end();
     }
+    const rows = this.#cursor.visitShortRows(this.#writer);
+    if (rows > 0) return rows;
     this.#cursor.visitKey(this.#key);
-    this.#cursor.visitValue(this.#row);
-    return true;
+    const keyBytes = this.#key.bytes.length;
+    if (this.#writer.isLayoutOnly) this.#writer.takeRow(EMPTY, 0, keyBytes, keyBytes + this.#cursor.valueBytes());
+    else this.#cursor.visitValue(this.#row);
+    return 1;
   }
 
-  #end(): boolean {
+  #end(): 0 {
     this.#cursor = undefined;
     this.#writer.endBucket();
-    return false;
+    return 0;
   }
 
   #copyMeta(name: string): void {

@@ -7,6 +7,7 @@ import { EMPTY } from '#core/base/bytes.ts';
 import type { Snapshot } from '#core/mvcc/snapshot.ts';
 import type { Job } from '#core/ports/job.ts';
 import type { SnapshotOrder } from '#server/state/readers.ts';
+import { uninitialized } from '../../buffers/scratch.ts';
 import { DatabaseWriter, HEAD_BYTES } from './database-writer.ts';
 import { type MetaRows, SnapshotJob } from './snapshot-job.ts';
 
@@ -90,7 +91,7 @@ export class SnapshotStreamJob implements Job<number> {
     assert(this.#madeBytes + bytes.length <= sizeBytes, 'a snapshot is longer than its layout', { sizeBytes });
     for (let from = 0; from < bytes.length;) {
       if (this.#madeBytes === this.#segmentEnd) {
-        this.#segment = new Uint8Array(Math.min(this.#segmentBytes, sizeBytes - this.#madeBytes));
+        this.#segment = uninitialized(Math.min(this.#segmentBytes, sizeBytes - this.#madeBytes));
         this.#segmentEnd += this.#segment.length;
       }
       const free = this.#segmentEnd - this.#madeBytes;

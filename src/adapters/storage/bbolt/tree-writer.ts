@@ -51,8 +51,16 @@ export class TreeWriter {
   }
 
   add(key: Uint8Array, value: Uint8Array, flags: number): void {
-    if (!this.#leaf.fits(key, value)) this.#addChild(0, writePage(this.#sink, this.#leaf));
-    this.#leaf.add(key, value, flags);
+    this.#leafFor(key.length + value.length).add(key, value, flags);
+  }
+
+  takeRow(bytes: Uint8Array, keyStart: number, valueStart: number, end: number): void {
+    this.#leafFor(end - keyStart).takeRow(bytes, keyStart, valueStart, end);
+  }
+
+  #leafFor(rowBytes: number): PageBuilder {
+    if (!this.#leaf.fits(rowBytes)) this.#addChild(0, writePage(this.#sink, this.#leaf));
+    return this.#leaf;
   }
 
   /** The root page; undefined when nothing was added. */
@@ -101,7 +109,7 @@ class BranchLevel {
     this.#waiting = child;
     this.#children++;
     if (isFirst) return undefined;
-    const full = this.#branch.fits(firstKey, EMPTY) ? undefined : writePage(this.#sink, this.#branch);
+    const full = this.#branch.fits(firstKey.length) ? undefined : writePage(this.#sink, this.#branch);
     this.#branch.add(firstKey, EMPTY, page);
     return full;
   }

@@ -3,9 +3,11 @@ import { ROWS } from '#core/mvcc/row-bytes.ts';
 import { isReadFailure } from '#core/base/read-failure.ts';
 import { EMPTY, equalBytes } from '#core/base/bytes.ts';
 import { DamagedDataError } from '#core/base/damage.ts';
+import { copyRange } from '#core/base/slab.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { Cursor, Reader, Table, ValueVisitor } from '#core/mvcc/backend.ts';
-import { Block, EMPTY_BLOCK_BYTES, type LoadRange, emptyBlock, headBytesAt } from './block.ts';
+import { copyInto, IS_POISONING, poison } from '../../buffers/scratch.ts';
+import { Block, EMPTY_BLOCK_BYTES, type LoadRange, countAt, emptyBlock, headBytesAt } from './block.ts';
 import type { TableSums } from './table-sums.ts';
 
 /** The first byte of a block's key in the file. The last block has no upper bound, and sorts after all others. */
@@ -24,27 +26,31 @@ function boundedKey(key: Uint8Array, padding: number): Uint8Array {
   return out;
 }
 
-/** Copies a stored block, or parts of it, into a buffer that it reuses. */
-class ReusedCopy implements ValueVisitor {
-  bytes: Uint8Array = EMPTY;
-  /** The size of the stored block. */
-  length = 0;
-  #from = 0;
-  #to: number | 'head' = 0;
+/** A scan copies a block with more rows, because each read of another table would make the file fetch it again. */
+const IN_PLACE_ROWS_MAX = 4;
 
-  read(stored: Cursor, from: number, to: number | 'head'): void {
-    this.#from = from;
-    this.#to = to;
-    stored.visitValue(this);
-  }
+/** Where the file has left a block. It is valid until the thread's next read. */
+class StoredBlock implements ValueVisitor {
+  bytes = EMPTY;
+  start = 0;
+  end = 0;
 
   take(bytes: Uint8Array, start: number, end: number): void {
-    this.length = end - start;
-    if (this.length > this.bytes.length) this.bytes = new Uint8Array(this.length + (this.length >>> 1));
-    // The header is always replaced, so that a damaged size cannot leave the previous block's head in place.
-    const to = this.#to === 'head' ? Math.max(headBytesAt(bytes, start, end), EMPTY_BLOCK_BYTES) : this.#to;
-    this.bytes.set(bytes.subarray(start + this.#from, Math.min(start + to, end)), this.#from);
+    this.bytes = bytes;
+    this.start = start;
+    this.end = end;
   }
+}
+
+const STORED = new StoredBlock();
+
+/** The file may cache what it has read, so poisoning needs a copy. */
+let poisonable = EMPTY;
+
+function poisonableCopy(bytes: Uint8Array): Uint8Array {
+  if (bytes.length > poisonable.length) poisonable = new Uint8Array(bytes.length);
+  poisonable.set(bytes);
+  return poisonable.subarray(0, bytes.length);
 }
 
 /** All methods throw DamagedDataError. */
@@ -52,18 +58,25 @@ export class BlockSource {
   readonly #table: Table;
   readonly #stored: Cursor;
   readonly #sums: TableSums | undefined;
-  readonly #copy: ReusedCopy | undefined;
+  readonly #file: Reader;
+  readonly #isTransient: boolean;
+  /** The head of the current transient block, or all of it. */
+  #copy = EMPTY;
   /** The sum of the blocks from the first one to the one read last; undefined if a read has skipped any of them. */
   #sum: number | undefined;
   /** The upper bound of the block read last, while #sum is defined. */
   #summedTo = EMPTY;
 
-  /** With `isTransient`, a block is valid only until the next one is read, and reading allocates no memory for it. */
+  /**
+   * With `isTransient`, reading allocates no memory. A block is then valid until the next one is read, and a long value
+   * until any table is read. Otherwise the blocks are for a rewrite, and their rows stay valid.
+   */
   constructor(file: Reader, sums: TableSums | undefined, table: Table, isTransient: boolean) {
     this.#table = table;
     this.#stored = file.cursor(table);
     this.#sums = sums;
-    this.#copy = isTransient ? new ReusedCopy() : undefined;
+    this.#file = file;
+    this.#isTransient = isTransient;
   }
 
   /** The block that covers `key`. */
@@ -92,28 +105,55 @@ export class BlockSource {
   /** Reads the first block at or after `key`, or without a key the next block. */
   #fetch(key: Uint8Array | undefined): Block | undefined {
     const stored = this.#stored;
-    const copy = this.#copy;
-    let bytes: Uint8Array;
     try {
       if (!(key === undefined ? stored.next() : stored.seek(key))) {
         return key === undefined || stored.seek(EMPTY) ? undefined : emptyBlock(this.#table);
       }
-      // A search usually wants one of the block's values, and a scan wants all.
-      copy?.read(stored, 0, key === undefined ? Infinity : 'head');
-      bytes = copy?.bytes ?? stored.value;
+      stored.visitValue(STORED);
     } catch (error) {
       throw this.#classified(error);
     }
-    return new Block(this.#table, bytes, copy?.length, key && copy && this.#load);
+    const { bytes, start, end } = STORED;
+    const headEnd = Math.min(end, start + Math.max(headBytesAt(bytes, start, end), EMPTY_BLOCK_BYTES));
+    if (!this.#isTransient) return this.#lasting(copyRange(bytes, start, headEnd), end - start);
+    // A search usually wants one of the block's values, and a scan wants all.
+    const isCopied = key === undefined && countAt(bytes, start, end) > IN_PLACE_ROWS_MAX;
+    const length = (isCopied ? end : headEnd) - start;
+    poison(this.#copy);
+    if (length > this.#copy.length) this.#copy = new Uint8Array(length + (length >>> 1));
+    copyInto(this.#copy, 0, bytes, start, start + length);
+    return new Block(this.#table, this.#copy, end - start, isCopied ? undefined : this.#loadInPlace);
   }
 
-  readonly #load: LoadRange = (start, end) => {
+  readonly #loadInPlace: LoadRange = (start, end) => {
     try {
-      this.#copy?.read(this.#stored, start, end);
+      this.#stored.visitValue(STORED);
     } catch (error) {
       throw this.#classified(error);
     }
+    const range = STORED.bytes.subarray(STORED.start + start, STORED.start + end);
+    return IS_POISONING ? poisonableCopy(range) : range;
   };
+
+  /** The long values are copied only if the rewrite keeps one. After a compaction, it often keeps none. */
+  #lasting(head: Uint8Array, sizeBytes: number): Block {
+    let complete: Uint8Array | undefined;
+    const block: Block = new Block(this.#table, head, sizeBytes, (start, end) =>
+      (complete ??= this.#readAgain(block, head)).subarray(start, end),
+    );
+    return block;
+  }
+
+  #readAgain(block: Block, head: Uint8Array): Uint8Array {
+    let bytes: Uint8Array | undefined;
+    try {
+      bytes = this.#file.get(this.#table, blockKey(block.upper()));
+    } catch (error) {
+      throw this.#classified(error);
+    }
+    if (bytes?.length !== block.sizeBytes || !equalBytes(bytes.subarray(0, head.length), head)) throw this.#misplaced();
+    return bytes;
+  }
 
   /** The file's own pages have no checksums, so their damage surfaces as any kind of error. */
   #classified(error: unknown): unknown {

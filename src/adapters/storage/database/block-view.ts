@@ -3,7 +3,7 @@ import { assert } from '#core/base/assert.ts';
 import { EMPTY } from '#core/base/bytes.ts';
 import { DamagedDataError } from '#core/base/damage.ts';
 import { copyRange } from '#core/base/slab.ts';
-import type { BackendView, Cursor, Table, ValueVisitor } from '#core/mvcc/backend.ts';
+import type { BackendView, Cursor, RowVisitor, Table, ValueVisitor } from '#core/mvcc/backend.ts';
 import type { Block } from './block.ts';
 import type { BlockCache } from './block-cache.ts';
 import { BlockSource } from './block-source.ts';
@@ -157,6 +157,18 @@ class BlockCursor implements Cursor {
     } catch (error) {
       throw this.#reported(error);
     }
+  }
+
+  visitShortRows(visitor: RowVisitor, before?: Uint8Array): number {
+    const block = this.#current();
+    if (before !== undefined && block.compareKey(block.count - 1, before) >= 0) return 0;
+    const rows = block.visitShortRows(this.#row, visitor);
+    if (rows > 1) this.#moveTo(this.#row + rows - 1);
+    return rows;
+  }
+
+  valueBytes(): number {
+    return this.#current().valueBytes(this.#row);
   }
 
   compareKey(key: Uint8Array): number {

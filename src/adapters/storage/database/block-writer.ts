@@ -77,7 +77,7 @@ function* mergeBlock(
     const found = block.search(key, row);
     for (const end = found >= 0 ? found : ~found; row < end; row++) cutter.add(block.row(row));
     if (found >= 0) {
-      if (isData) growth.dataBytes -= rowBytes(block.row(row));
+      if (isData) growth.dataBytes -= block.rowBytes(row);
       row++;
     }
     if (value !== DELETED) {

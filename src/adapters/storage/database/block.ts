@@ -7,9 +7,10 @@
  */
 import { EMPTY, compareBytesAt, getUint32LE, putUint32LE } from '#core/base/bytes.ts';
 import { copyRange } from '#core/base/slab.ts';
-import { ALL_TABLES, type Table, type ValueVisitor } from '#core/mvcc/backend.ts';
+import { ALL_TABLES, type RowVisitor, type Table, type ValueVisitor } from '#core/mvcc/backend.ts';
 import { ROWS } from '#core/mvcc/row-bytes.ts';
 import { DamagedDataError } from '#core/base/damage.ts';
+import { poison } from '../../buffers/scratch.ts';
 import { crc32 } from '../checksums.ts';
 
 const WORD_BYTES = 4;
@@ -128,8 +129,13 @@ export function headBytesAt(bytes: Uint8Array, start: number, end: number): numb
   return end - start < EMPTY_BLOCK_BYTES ? 0 : getUint32LE(bytes, start + HEAD_BYTES_AT);
 }
 
-/** Fills a range of a block's bytes from the file. */
-export type LoadRange = (start: number, end: number) => void;
+/** The number of rows that the block at `start` claims. It is not verified yet. */
+export function countAt(bytes: Uint8Array, start: number, end: number): number {
+  return end - start < EMPTY_BLOCK_BYTES ? 0 : getUint32LE(bytes, start + COUNT_AT);
+}
+
+/** Returns a range of a block's bytes in the file. BlockSource says how long they are valid. */
+export type LoadRange = (start: number, end: number) => Uint8Array;
 
 /** Reads a stored block. Visitors and row() get its bytes without a copy. */
 export class Block {
@@ -141,12 +147,12 @@ export class Block {
   /** The long value of row #longRow, or else of the next row that has one, starts at #longStart. */
   #longRow = 0;
   #longStart: number;
-  /** The row whose long value was verified last. Scans often visit a value more than once. */
+  /** The row whose long value in #bytes was verified last. Scans often visit a value more than once. */
   #verifiedRow = -1;
   #prefixBytes: number | undefined;
 
   /**
-   * Verifies the head of the block in the first `sizeBytes` of `bytes`. With `load`, only the head is there yet. Throws
+   * Verifies the head of the block in the first `sizeBytes` of `bytes`. With `load`, only the head is there. Throws
    * DamagedDataError.
    */
   constructor(table: Table, bytes: Uint8Array, sizeBytes = bytes.length, load?: LoadRange) {
@@ -169,9 +175,7 @@ export class Block {
 
   /** A complete copy in `memory`, which must have the block's size. Its long values are verified when they are used. */
   copyTo(memory: Uint8Array): Block {
-    this.#verifiedRow = -1;
-    this.#load?.(headBytesAt(this.#bytes, 0, this.sizeBytes), this.sizeBytes);
-    memory.set(this.#bytes.subarray(0, this.sizeBytes));
+    memory.set(this.#range(0, this.sizeBytes));
     return new Block(this.#table, memory);
   }
 
@@ -256,8 +260,31 @@ export class Block {
     if (row !== this.#verifiedRow && crc32(value) !== getUint32LE(bytes, rowEnd - WORD_BYTES)) {
       throw new DamagedDataError(this.#table, 'a value has a wrong checksum');
     }
-    this.#verifiedRow = row;
-    visitor.take(bytes, this.#longStart, this.#longStart + length);
+    if (this.#load === undefined) this.#verifiedRow = row;
+    visitor.take(value, 0, length);
+    if (this.#load !== undefined) poison(value);
+  }
+
+  /** Visits the rows from `from` up to the first long value, and returns their number. */
+  visitShortRows(from: number, visitor: RowVisitor): number {
+    const bytes = this.#bytes;
+    let row = from;
+    for (let start = this.#rowStart(row); row < this.count && getUint32LE(bytes, start) < LONG_VALUE; row++) {
+      const end = this.#rowStart(row + 1);
+      visitor.takeRow(bytes, start + WORD_BYTES, start + WORD_BYTES + keyBytesAt(bytes, start), end);
+      start = end;
+    }
+    return row - from;
+  }
+
+  /** As rowBytes(this.row(row)), without reading a long value. */
+  rowBytes(row: number): number {
+    return WORD_BYTES + this.#rowStart(row + 1) - this.#rowStart(row) + this.#longBytes(row);
+  }
+
+  valueBytes(row: number): number {
+    const start = this.#rowStart(row);
+    return this.#longBytes(row) || this.#rowStart(row + 1) - start - WORD_BYTES - keyBytesAt(this.#bytes, start);
   }
 
   /** The row for a rewrite. Its long value is not verified, because the checksum goes with it. */
@@ -278,8 +305,11 @@ export class Block {
     while (this.#longRow < row) this.#longStart += this.#longBytes(this.#longRow++);
     const end = this.#longStart + length;
     if (end > this.sizeBytes) throw new DamagedDataError(this.#table, 'a block is truncated');
-    if (row !== this.#verifiedRow) this.#load?.(this.#longStart, end);
-    return this.#bytes.subarray(this.#longStart, end);
+    return this.#range(this.#longStart, end);
+  }
+
+  #range(start: number, end: number): Uint8Array {
+    return this.#load?.(start, end) ?? this.#bytes.subarray(start, end);
   }
 
   #commonPrefixBytes(): number {

@@ -1,5 +1,6 @@
 import type { EntryInit } from '#core/gen/raftpb.ts';
 import { crc32cOfView } from '#core/base/crc32c.ts';
+import { poison, uninitialized } from '../../buffers/scratch.ts';
 import { NATIVE_BYTES_MIN, crc32cRange } from '../checksums.ts';
 import { FRAME_HEADER_BYTES, RecordType, paddingOf } from './format.ts';
 
@@ -64,6 +65,14 @@ export class RecordEncoder {
     this.#closeRecord(start, dataStart, dataStart + data.length);
   }
 
+  /** As entry() for each, but the buffer grows at most once. */
+  entries(entries: readonly EntryInit[]): void {
+    const overhead = OVERHEAD_BYTES_MAX + ENTRY_HEADER_BYTES_MAX;
+    // The extra space is for the hard state that usually follows.
+    this.#reserve(entries.reduce((sum, { data = NO_DATA }) => sum + overhead + data.length, 2 * overhead));
+    for (const entry of entries) this.entry(entry);
+  }
+
   entry(entry: EntryInit): void {
     const type = entry.type ?? 0;
     const term = entry.term ?? 0;
@@ -104,6 +113,7 @@ export class RecordEncoder {
   }
 
   recycle(bytes: Uint8Array): void {
+    poison(bytes);
     const buffer = new Uint8Array(bytes.buffer);
     if (buffer.length <= RETAINED_BYTES_MAX) this.#spare = buffer;
   }
@@ -155,7 +165,7 @@ export class RecordEncoder {
   #reserve(bytes: number): void {
     const needed = this.#length + bytes;
     if (needed <= this.#buf.length) return;
-    const grown = new Uint8Array(Math.max(needed, this.#buf.length * 2));
+    const grown = uninitialized(Math.max(needed, this.#buf.length * 2));
     grown.set(this.#buf.subarray(0, this.#length));
     this.#buf = grown;
     this.#view = viewOf(grown);

@@ -55,7 +55,7 @@ function encodeSegment({ crc, metadataBytes, start, hardState, entries }: NewLog
   encoder.record(RecordType.snapshot, encodeSnapshot(start));
   // Entries precede the hard state that commits them, and follow the one that validates the snapshot record.
   encoder.record(RecordType.state, encodeHardState({ ...hardState, commit: start.index }));
-  for (const entry of entries) encoder.entry(entry);
+  encoder.entries(entries);
   encoder.record(RecordType.state, encodeHardState(hardState));
   return encoder.take();
 }

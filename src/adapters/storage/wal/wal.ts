@@ -247,7 +247,7 @@ export class Wal implements DurableLog {
     const before = encoder.length;
     if (this.#beginsGroup) encoder.crcRecord();
     this.#beginsGroup = false;
-    for (const entry of entries) encoder.entry(entry);
+    encoder.entries(entries);
     this.#position += encoder.length - before;
     const last = entries.at(-1);
     if (last?.index !== undefined) this.#lastIndex = last.index;

@@ -52,6 +52,8 @@ class CountingReader implements ScanReader {
       visitValue: (visitor) => inner.visitValue(visitor),
       visitKey: (visitor) => inner.visitKey(visitor),
       compareKey: (key) => inner.compareKey(key),
+      visitShortRows: () => 0,
+      valueBytes: () => inner.valueBytes(),
       get key() {
         return inner.key;
       },

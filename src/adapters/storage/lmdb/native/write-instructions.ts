@@ -11,6 +11,7 @@
  * word before it. After the end the writer sets a word in front of the end mark, so nothing starts at offset 0.
  */
 import { copyBytes } from '#core/base/bytes.ts';
+import { poison, uninitialized } from '../../../buffers/scratch.ts';
 import { native } from './native.ts';
 
 const PUT = 15;
@@ -39,7 +40,7 @@ class Chunk {
   readonly address: number;
 
   constructor() {
-    const buffer = new ArrayBuffer(CHUNK_BYTES);
+    const buffer = uninitialized(CHUNK_BYTES).buffer;
     this.bytes = new Uint8Array(buffer);
     this.words = new Uint32Array(buffer);
     this.doubles = new Float64Array(buffer);
@@ -95,6 +96,7 @@ export class WriteInstructions {
 
   /** Must not be called until the writer thread has finished with the instructions. */
   reset(): void {
+    poison(this.#chunk.bytes, this.#back);
     for (const chunk of this.#chunks.splice(IDLE_CHUNKS_MAX)) chunk.free();
     this.#pinned = [];
     this.rowBytes = 0;
