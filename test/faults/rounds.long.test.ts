@@ -35,8 +35,8 @@ test('the same seed gives the same fault plan, and every fault occurs before any
 });
 
 describe('a three-member cluster stays linearizable and recovers', { timeout: 240_000 }, () => {
-  test('after a killed member and one-way link failures', async () => {
-    expectWork(await run(1, ['kill', 'one-way']));
+  test('after a killed member and one-way link failures, with large values', async () => {
+    expectWork(await run(1, ['kill', 'one-way'], { valueBytesMax: 100_000 }));
   });
 
   test('after a member is replaced while a client compacts', async () => {
