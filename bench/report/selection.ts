@@ -23,13 +23,16 @@ const DISK_WRITES = select('kubernetes-5k', '3,000 IOPS: device write bytes', 'D
 const HASH = select('pauses', 'HashKV: took', 'Time to hash the store (HashKV)');
 const PRODUCTION_ROWS = [
   select(PRODUCTION, 'capacity', 'Capacity: the highest sustained rate of Kubernetes writes'),
-  select(PRODUCTION, 'half load: write p99', "p99 latency of Kubernetes writes, at half of etcd's capacity"),
-  select(DISTURBANCE, 'leader paused: until normal', 'Time until service is normal, after the leader pauses for 2 s'),
+  select(
+    DISTURBANCE,
+    'leader paused: until normal',
+    'Time until service is normal, after the leader pauses for 2 s at 60% of each capacity',
+  ),
 ];
 const OVERLOAD_LAG = select(
   PRODUCTION,
   'overload: greatest watch lag',
-  'Greatest lag of a watcher, under writes at twice the capacity',
+  'Greatest lag of a watcher, under writes at twice each capacity',
 );
 const SEQUENTIAL_PUTS = select('put-1x1', 'rate', 'Sequential puts of one client to a single member');
 const PRODUCTION_MEMORY = select(
@@ -54,7 +57,7 @@ export const SUMMARY: readonly Selection[] = [
     select(
       PRODUCTION,
       'overload: peak anonymous memory',
-      'Memory without the page cache, under writes at twice the capacity',
+      'Memory without the page cache, under writes at twice each capacity',
     ),
   ]),
   ...group('One member under the load of 5,000 nodes', [
@@ -67,9 +70,9 @@ export const SUMMARY: readonly Selection[] = [
     select('list-paged-5k', 'duration', 'LIST of 150,000 pods'),
   ]),
   ...group('A Kubernetes cluster that is split over three stores', [
-    select('shares-leases', 'capacity in nodes', 'Capacity of the store for Leases'),
-    select('shares-events', 'capacity in nodes', 'Capacity of the store for Events'),
-    select('shares-rest', 'capacity in nodes', 'Capacity of the store for all other resources'),
+    select('shares-leases', 'capacity', 'Write capacity of the store for Leases'),
+    select('shares-events', 'capacity', 'Write capacity of the store for Events'),
+    select('shares-rest', 'capacity', 'Write capacity of the store for all other resources'),
     select('shares-leases', 'projected: server CPU', 'Projected CPU for the Leases of 100,000 nodes'),
     select('shares-events', 'projected: server CPU', 'Projected CPU for the Events of 100,000 nodes'),
     select('shares-rest', 'projected: server CPU', 'Projected CPU for all other resources of 100,000 nodes'),
@@ -89,7 +92,7 @@ export const SUMMARY: readonly Selection[] = [
   ...group('Throughput', [
     SEQUENTIAL_PUTS,
     select('put-10x50', 'rate', 'Concurrent puts'),
-    select('range-10x50', 'rate', 'Concurrent reads'),
+    select('range-10x50', 'rate', 'Concurrent reads of one key of 256 B on one member'),
     select('watch-1000', 'rate of events', 'Events to 1,000 watchers'),
     select('bulk-load', 'rate', 'Bulk load into three members'),
   ]),
