@@ -42,7 +42,9 @@ export class Flow {
   }
 
   set condition(condition: LinkCondition) {
+    const isLimitLifted = this.#condition.bytesPerSecond !== undefined && condition.bytesPerSecond === undefined;
     this.#condition = condition;
+    if (isLimitLifted) for (const pipe of this.#pipes) pipe.sendQueued();
     if (condition.blocked !== undefined) return;
     for (const pipe of this.#pipes) pipe.unblocked();
   }
@@ -124,6 +126,15 @@ export class Pipe {
   /** Drops all later bytes, without a notice to either side. */
   discard(): void {
     this.#torn = true;
+  }
+
+  /** A full window would otherwise keep a slow link's rate for minutes after the fault. */
+  sendQueued(): void {
+    this.#sentMs = Math.min(this.#sentMs, performance.now());
+    for (let left = this.#chunks.size; left > 0; left--) {
+      const { dueMs, content } = this.#chunks.shift() as Chunk;
+      this.#chunks.push({ dueMs: Math.min(dueMs, this.#sentMs + this.#flow.delayMs), content });
+    }
   }
 
   unblocked(): void {
