@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { get } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { ChunkedBody } from '#adapters/peer/codec/chunked-body.ts';
 import { StreamInput } from '#adapters/peer/codec/stream-input.ts';

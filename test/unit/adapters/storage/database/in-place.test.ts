@@ -1,5 +1,5 @@
 /** Reads of blocks that copy no value. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { EMPTY } from '#core/base/bytes.ts';
 import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
