@@ -3,7 +3,6 @@
  * is a part of the request body, and each line of the response is sent as a message. The auth token comes in a cookie,
  * or as the subprotocol after `Bearer`.
  */
-import { on } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -14,13 +13,11 @@ import { piecesOf, textsOf, type HttpRequest, type HttpResponse } from '../http-
 import { parseTarget } from '../http-target.ts';
 import type { JsonGateway } from './gateway.ts';
 import { JsonScanner } from './json-scanner.ts';
+import { WebSocketInput } from './web-socket-input.ts';
 
 const BEARER = 'Bearer';
 const TOKEN_COOKIE = /(?:^|;)\s*token=([^;]*)/;
 const FORWARDED: ReadonlySet<string> = new Set(['origin', 'referer']);
-const LINE_END = Buffer.from('\n');
-/** Backpressure: the socket is paused above this number of unread messages. */
-const WAITING_MAX = 1;
 const GOING_AWAY = 1001;
 const FAILED = 1011;
 
@@ -59,6 +56,7 @@ export class WebSocketGateway {
     client.on('error', () => client.terminate());
     client.on('close', () => gone.abort());
     const held = new ExchangeMemory(this.#pool, () => client.terminate());
+    message.socket.on('data', ({ length }: Buffer) => this.#pool.noteGarbage(length));
     const request = this.#requestOf(message, client, gone.signal, held);
     try {
       const { body, onProgress } = await this.#gateway.handle(request);
@@ -77,7 +75,7 @@ export class WebSocketGateway {
   #requestOf(message: IncomingMessage, client: WebSocket, signal: AbortSignal, held: ExchangeMemory): HttpRequest {
     const target = parseTarget((message.url ?? '/').replace(/^\/v3beta\//, '/v3/'));
     const token = tokenOf(message);
-    const parts = partsOf(client, message.socket, held);
+    const parts = new WebSocketInput(client, message.socket, held, this.#gateway.bodyBytesMax);
     return {
       ...target,
       method: 'POST',
@@ -101,29 +99,6 @@ function tokenOf({ headers }: IncomingMessage): string | undefined {
   if (cookie !== undefined) return `${BEARER} ${cookie}`;
   const [, token] = (headers['sec-websocket-protocol'] ?? '').split(`${BEARER},`, 2);
   return token === undefined ? undefined : `${BEARER} ${token.trim()}`;
-}
-
-/** Subscribes immediately, so that no message is lost before the body is read. */
-function partsOf(client: WebSocket, socket: Socket, held: ExchangeMemory): AsyncIterable<Uint8Array> {
-  const messages = on(client, 'message', { close: ['close'], highWaterMark: WAITING_MAX, lowWaterMark: WAITING_MAX });
-  // `ws` buffers an incomplete message, so count those bytes against the memory pool.
-  let unfinishedBytes = 0;
-  socket.prependListener('data', (chunk: Buffer) => {
-    unfinishedBytes += chunk.length;
-    held.bufferBytes += chunk.length;
-  });
-  client.on('message', (data: Buffer) => {
-    held.bufferBytes += data.length - unfinishedBytes;
-    unfinishedBytes = 0;
-  });
-  return (async function* () {
-    for await (const [data] of messages as AsyncIterable<[Buffer]>) {
-      held.bufferBytes -= data.length;
-      held.movedBytes += data.length;
-      yield data;
-      yield LINE_END;
-    }
-  })();
 }
 
 /**
