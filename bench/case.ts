@@ -84,8 +84,6 @@ export interface BenchCase {
   readonly isOptIn?: boolean;
   /** All its connections use mutual TLS, whatever the options say. */
   readonly needsMutualTls?: boolean;
-  /** Each round begins with etcd, because the other servers' load depends on its result. */
-  readonly isEtcdFirst?: boolean;
   /** Added to the time limit of a round, where the options decide how long the case runs. */
   readonly extraTimeMs?: number;
   /** Rejects if the server responded incorrectly or not at all. The round then has no figures. */

@@ -1,7 +1,19 @@
 /** Describes the machine, on which the figures also depend. */
-import { closeSync, fdatasyncSync, mkdirSync, openSync, readFileSync, rmSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fdatasyncSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from 'node:fs';
 import { cpus, loadavg, release, totalmem } from 'node:os';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
+import { deviceNumbers } from './servers/device.ts';
 import { median } from './statistics.ts';
 
 export interface Machine {
@@ -25,7 +37,7 @@ export function describeMachine(dir: string): Machine {
     cores: processors.length,
     memoryGB: Math.round(totalmem() / 2 ** 30),
     kernel: release(),
-    fileSystem: fileSystemOf(dir, readFileSync('/proc/self/mounts', 'utf8')),
+    fileSystem: fileSystemOf(dir, readFileSync('/proc/self/mounts', 'utf8')) + journalNote(dir),
     fdatasyncMicros: Math.round(fdatasyncMicros(dir)),
     node: process.version,
     loadAverageBefore: Math.round((loadavg()[0] ?? 0) * 100) / 100,
@@ -42,6 +54,15 @@ export function fileSystemOf(dir: string, mounts: string): string {
     if (point === '/' || path === point || path.startsWith(`${point}/`)) best = { point, type };
   }
   return best.type;
+}
+
+/** ext4's journal changes what a sync writes, and some virtual machines turn it off. Empty for other file systems. */
+function journalNote(dir: string): string {
+  const device = join('/sys/dev/block', deviceNumbers(statSync(dir).dev));
+  if (!existsSync(device)) return '';
+  const task = join('/sys/fs/ext4', basename(realpathSync(device)), 'journal_task');
+  if (!existsSync(task)) return '';
+  return readFileSync(task, 'latin1').startsWith('<none>') ? ' without a journal' : ' with a journal';
 }
 
 const SYNCS = 200;

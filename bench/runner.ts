@@ -37,10 +37,8 @@ export async function runCases(deps: RunnerDeps): Promise<CaseRun[]> {
 async function runCase(deps: RunnerDeps, one: BenchCase): Promise<CaseRun> {
   const rounds: Partial<Record<Contender, (readonly Measurement[])[]>> = {};
   const failures: CaseRun['failures'][number][] = [];
-  const isFirst = ({ kind }: ServerSpec): number => Number(one.isEtcdFirst === true && kind === 'etcd');
-  const servers = deps.servers.toSorted((a, b) => isFirst(b) - isFirst(a));
   for (let round = 1; round <= deps.rounds; round++) {
-    for (const spec of servers) {
+    for (const spec of deps.servers) {
       deps.onStep(`${one.name}, round ${round}, ${spec.contender}`);
       try {
         const measurements = await runStep(deps, one, spec);

@@ -72,6 +72,10 @@ export interface KubernetesSizes {
 export interface ProductionSizes extends Pick<KubernetesSizes, 'durationMs' | 'warmupMs' | 'stepMs'> {
   /** Writes per second that replace the search for the capacity. */
   readonly capacity?: number;
+  /** The rate at which latency is compared. It is the same for all servers, and well below their capacities. */
+  readonly lightPerSecond: number;
+  /** Covers two compaction intervals, and enough writes for V8 to compile their path. */
+  readonly lightWarmupMs: number;
   /** The load before each disturbance, in which the receive windows of the new connections grow. */
   readonly leadInMs: number;
   readonly pauseMs: number;
@@ -119,6 +123,8 @@ const MEDIUM: Sizes = {
     durationMs: 10_000,
     warmupMs: 3000,
     stepMs: 4000,
+    lightPerSecond: 150,
+    lightWarmupMs: 20_000,
     leadInMs: 1000,
     pauseMs: 2000,
     normalForMs: 2000,
@@ -167,6 +173,8 @@ export const SIZES: Readonly<Record<SizeName, Sizes>> = {
       warmupMs: 100,
       stepMs: 200,
       capacity: 80,
+      lightPerSecond: 30,
+      lightWarmupMs: 100,
       leadInMs: 50,
       pauseMs: 100,
       normalForMs: 50,

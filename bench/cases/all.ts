@@ -16,7 +16,7 @@ import { leaseKeepAliveCase } from './lease-keep-alive.ts';
 import { listCases } from './list.ts';
 import { pagedListCase } from './list-paged.ts';
 import { mixedCase } from './mixed.ts';
-import { pausesCase } from './pauses.ts';
+import { pausesCase, scansCase } from './pauses.ts';
 import { productionCases } from './production.ts';
 import { putDuringListCases } from './put-during-list.ts';
 import { putStepsCase } from './put-steps.ts';
@@ -50,6 +50,7 @@ export function allCases(sizes: Sizes, options: KubernetesOptions = {}): readonl
     ...startCases,
     ...sizes.restartKeys.map(restartCase),
     pausesCase,
+    scansCase,
     backupCase,
     joinCase,
     roundTripCase,

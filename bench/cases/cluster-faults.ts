@@ -14,6 +14,7 @@ const KEYS = new KeySpace('/bench/faults/');
 const VALUE = valueOf(VALUE_BYTES, seededRandom(6));
 const PUT_INTERVAL_MS = 50;
 const WRITERS = 20;
+const WARMUP_WRITERS = 4;
 
 export const clusterFaultCases: readonly BenchCase[] = [
   ...(['follower', 'leader'] as const).map((role): BenchCase => ({
@@ -36,6 +37,7 @@ async function slowDisk(context: CaseContext, role: 'follower' | 'leader'): Prom
   const [healthy, follower] = (await cluster.followers()) as [Server, Server];
   const slow = role === 'leader' ? await cluster.leader() : follower;
   const through = ({ port }: Server): Promise<Tally> => withClient(port, (client) => pacedPuts(client, context));
+  await Promise.all([slow, healthy].map(({ port }) => withClient(port, (client) => warmUp(client, context))));
   const [throughSlow, throughHealthy] = await slowSync.during(cluster.running.indexOf(slow), () =>
     Promise.all([through(slow), through(healthy)]),
   );
@@ -43,6 +45,14 @@ async function slowDisk(context: CaseContext, role: 'follower' | 'leader'): Prom
     ...inPhase('slow member', writeFigures(throughSlow)),
     ...inPhase('healthy member', writeFigures(throughHealthy)),
   ];
+}
+
+/** The paced puts alone are too few for V8 to compile their path. */
+async function warmUp(client: Client, { sizes }: CaseContext): Promise<void> {
+  const write = async (_: unknown, writer: number): Promise<void> => {
+    for (let n = writer; n < sizes.keys / 4; n += WARMUP_WRITERS) await client.put({ key: KEYS.key(n), value: VALUE });
+  };
+  await Promise.all(Array.from({ length: WARMUP_WRITERS }, write));
 }
 
 /** Sends puts at a fixed interval, without waiting for responses. */

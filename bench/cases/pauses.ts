@@ -10,7 +10,7 @@ import {
   encodeSnapshotRequest,
   encodeTxnRequest,
 } from '#core/gen/rpc.ts';
-import type { BenchCase, Measurement } from '../case.ts';
+import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { type Client, PATH } from '../load/client.ts';
 import { Latencies } from '../load/latencies.ts';
 import { preload } from '../load/preload.ts';
@@ -35,13 +35,25 @@ export const pausesCase: BenchCase = {
   name: 'pauses',
   title: 'the longest wait of others while one large operation runs',
   run: async (context) => {
-    const server = await context.start({ probe: true });
-    const compactRevision = await writeHistory(server.port, context.sizes.pauses);
-    await new Promise((resolve) => setTimeout(resolve, Math.min(QUIET_MS, context.sizes.warmupMs)));
+    const { server, compactRevision } = await startWithHistory(context);
     const { pauses } = context.sizes;
-    return run(server, [...operations(pauses, compactRevision), ...largeWrites(server.port, pauses.deleted)]);
+    return run(server, [...scans(pauses), ...cleanUp(compactRevision), ...largeWrites(server.port, pauses.deleted)]);
   },
 };
+
+export const scansCase: BenchCase = {
+  name: 'scans',
+  title: 'the operations of the case pauses that read the whole store',
+  isOptIn: true,
+  run: async (context) => run((await startWithHistory(context)).server, scans(context.sizes.pauses)),
+};
+
+async function startWithHistory(context: CaseContext): Promise<{ server: Server; compactRevision: number }> {
+  const server = await context.start({ probe: true });
+  const compactRevision = await writeHistory(server.port, context.sizes.pauses);
+  await pause(Math.min(QUIET_MS, context.sizes.warmupMs));
+  return { server, compactRevision };
+}
 
 /** Overwrites every key repeatedly. Returns the revision at which a compaction removes `compacted` versions. */
 async function writeHistory(port: number, { keys, revisions, compacted }: PauseSizes): Promise<number> {
@@ -62,7 +74,7 @@ async function writeHistory(port: number, { keys, revisions, compacted }: PauseS
   });
 }
 
-function operations({ keys, baselineMs }: PauseSizes, compactRevision: number): Operation[] {
+function scans({ keys, baselineMs }: PauseSizes): Operation[] {
   return [
     { name: IDLE, run: () => new Promise((resolve) => setTimeout(resolve, baselineMs)) },
     {
@@ -85,6 +97,11 @@ function operations({ keys, baselineMs }: PauseSizes, compactRevision: number): 
       name: 'Snapshot',
       run: (client) => atLeast(client, PATH.snapshot, encodeSnapshotRequest({}), keys * VALUE_BYTES),
     },
+  ];
+}
+
+function cleanUp(compactRevision: number): Operation[] {
+  return [
     { name: 'compaction', run: (client) => client.compact({ revision: compactRevision, physical: true }) },
     { name: 'HashKV after it', run: (client) => atLeast(client, PATH.hashKv, encodeHashKVRequest({}), 1) },
     { name: 'Defragment', run: (client) => atLeast(client, PATH.defragment, encodeDefragmentRequest({}), 0) },

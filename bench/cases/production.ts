@@ -1,8 +1,8 @@
 /**
- * The Kubernetes load in the shape of production: its capacity, its latency at half of that, and how it recovers from
+ * The Kubernetes load in the shape of production: its latency under a light load, its capacity, and how it recovers from
  * disturbances. bench/README.md describes the shape and the method.
  */
-import { type BenchCase, gain, inPhase, type Measurement } from '../case.ts';
+import { type BenchCase, cost, gain, inPhase, type Measurement } from '../case.ts';
 import { capacityTimeMs, measureCapacity, overload } from '../kubernetes/capacity.ts';
 import { type Deployment, deploymentCase } from '../kubernetes/deployment.ts';
 import { disturb, DISTURBANCES } from '../kubernetes/disturbances.ts';
@@ -13,8 +13,6 @@ import type { Contender } from '../servers/server.ts';
 import type { Sizes } from '../sizes.ts';
 import { median } from '../statistics.ts';
 
-/** Of etcd's capacity, so that all servers get the same load. */
-const LATENCY_LOAD = 0.5;
 /** Of the server's own capacity. */
 const DISTURBED_LOAD = 0.6;
 /** For the time limit: the recovery, and the wait for pending writes and events. */
@@ -33,8 +31,7 @@ export function productionCases(sizes: Sizes, members: number, options: Kubernet
       title: 'the shape of production',
       conditions: [...productionConditions(options), ...conditionsOf(options, ['overloadSeconds'])],
       isOptIn: members === 1,
-      isEtcdFirst: true,
-      extraTimeMs: timeMs,
+      extraTimeMs: timeMs + sizes.production.lightWarmupMs,
       run: (deployment) => runProduction(deployment, options, capacities),
     }),
     deploymentCase(settings, members, {
@@ -55,20 +52,21 @@ async function runProduction(
 ): Promise<Measurement[]> {
   const { context, settings } = deployment;
   const load = await productionLoad(deployment);
+  const { lightPerSecond, lightWarmupMs } = context.sizes.production;
+  // This comes first, because the search leaves a backlog of compaction work and a grown heap.
+  const light = await steady(deployment, load, lightPerSecond, Math.max(lightWarmupMs, settings.warmupMs));
   const given = givenCapacity(deployment, options);
   const { rate, figures } =
     given === undefined ? await measureCapacity(deployment, load) : { rate: given, figures: [] };
   capacities[context.contender].push(rate);
-  const reference = context.versionOf('etcd') === undefined ? rate : capacities.etcd.at(-1);
-  if (reference === undefined) throw new Error("etcd's capacity is unknown, because its round has failed");
-  const nodes = gain('capacity in nodes', load.speedFor(rate) * settings.profile.nodes, 'nodes');
   return [
     ...figures,
-    ...(given === undefined ? [nodes] : []),
-    ...inPhase('half load', await steady(deployment, load, LATENCY_LOAD * reference)).map((figure) => ({
-      ...figure,
-      headline: /write p(50|99)$/.test(figure.name),
-    })),
+    ...inPhase('light load', [cost('share of the capacity', (100 * lightPerSecond) / rate, '%'), ...light]).map(
+      (figure) => ({
+        ...figure,
+        headline: /write p(50|99)$/.test(figure.name),
+      }),
+    ),
     ...(await overload(deployment, load, rate)),
   ];
 }
@@ -99,8 +97,13 @@ async function runDisturbances(
   return figures;
 }
 
-async function steady(deployment: Deployment, load: OpenLoop, perSecond: number): Promise<Measurement[]> {
-  const { warmupMs, durationMs } = deployment.settings;
+async function steady(
+  deployment: Deployment,
+  load: OpenLoop,
+  perSecond: number,
+  warmupMs: number = deployment.settings.warmupMs,
+): Promise<Measurement[]> {
+  const { durationMs } = deployment.settings;
   const { figures } = await deployment.measure(load, { warmupMs, durationMs, speed: load.speedFor(perSecond) });
   return figures;
 }

@@ -2,7 +2,7 @@
  * A cluster of 100,000 nodes that is split over three stores with `--etcd-servers-overrides`: each store's share alone.
  * A case measures the capacity for that share's mix of writes, and projects its costs linearly to the share's rate.
  */
-import { type BenchCase, cost, gain, inPhase, type Measurement, type Unit } from '../case.ts';
+import { type BenchCase, cost, inPhase, type Measurement, type Unit } from '../case.ts';
 import { capacityTimeMs, measureCapacity } from '../kubernetes/capacity.ts';
 import { type Deployment, deploymentCase } from '../kubernetes/deployment.ts';
 import { givenCapacity, productionConditions, productionLoad, productionSettings } from '../kubernetes/production.ts';
@@ -34,7 +34,7 @@ export function shareCases(sizes: Sizes, members: number, options: KubernetesOpt
 }
 
 async function run(deployment: Deployment, share: Share, options: KubernetesOptions): Promise<Measurement[]> {
-  const { warmupMs, stepMs, profile } = deployment.settings;
+  const { warmupMs, stepMs } = deployment.settings;
   const load = await productionLoad(deployment, share);
   const at = async (rate: number): Promise<Measurement[]> => {
     const { figures } = await deployment.measure(load, { warmupMs, durationMs: stepMs, speed: load.speedFor(rate) });
@@ -48,10 +48,5 @@ async function run(deployment: Deployment, share: Share, options: KubernetesOpti
     const measured = figures.find((figure) => figure.name === `at capacity: ${name}`);
     return measured === undefined ? [] : cost(name, measured.value / speed, unit);
   });
-  return [
-    cost('writes of the share', rate / speed, '/s'),
-    ...figures,
-    ...(given === undefined ? [gain('capacity in nodes', speed * profile.nodes, 'nodes')] : []),
-    ...inPhase('projected', projected),
-  ];
+  return [cost('writes of the share', rate / speed, '/s'), ...figures, ...inPhase('projected', projected)];
 }

@@ -11,8 +11,8 @@ type Goal = { readonly case: RegExp; readonly name: RegExp } & (
 );
 
 const GOALS: readonly Goal[] = [
-  { case: /^production/, name: /^half load: write p(50|99)$/, timesEtcd: 1 },
-  { case: /^production/, name: /^(half load: failed writes|overload: cancelled watchers)$/, max: 0 },
+  { case: /^production/, name: /^light load: write p(50|99)$/, timesEtcd: 1 },
+  { case: /^production/, name: /^(light load: failed writes|overload: cancelled watchers)$/, max: 0 },
   { case: /^production/, name: /^overload: greatest watch lag$/, max: 3 },
   { case: /^disturbance/, name: /(paused|undisturbed|again): failed writes$/, max: 0 },
   { case: /^disturbance/, name: /: (cancelled watchers|not normal at the end)$/, max: 0 },

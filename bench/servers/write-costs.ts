@@ -30,12 +30,13 @@ export class WriteCosts {
     this.wrapper = ['env', `LD_PRELOAD=${library}`, `ALLOCATIONS_FILE=${this.#file}`];
   }
 
-  /** Runs `work`, which resolves with its number of writes. */
+  /** Runs `work`, which resolves with its number of writes. Without a write, there are no figures. */
   async during(servers: readonly Server[], work: () => Promise<number>): Promise<Measurement[]> {
     const before = await this.#read(servers);
     const writes = await work();
+    if (writes === 0) return [];
     const after = await this.#read(servers);
-    const each = (count: keyof Counts): number => (after[count] - before[count]) / Math.max(writes, 1);
+    const each = (count: keyof Counts): number => (after[count] - before[count]) / writes;
     const common = [
       cost('CPU per write', 1e6 * each('cpuSeconds'), 'µs'),
       cost('page faults per write', each('pageFaults'), 'times'),
