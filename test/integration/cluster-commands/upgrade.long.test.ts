@@ -1,4 +1,4 @@
-/** The commands on a cluster that release 0.4.0 has set up, and that release on today's backups. */
+/** The commands on a cluster that an earlier release has set up, and that release on today's backups. */
 import { execFile } from 'node:child_process';
 import { globSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -37,11 +37,13 @@ async function maintainCertificates(work: string, members: readonly [FolderMachi
   await first.run('certs', 'list');
 }
 
-test.skipIf(lacks(FULL_LENGTH, releaseCommit('0.4.0')))(
-  'every command works on a cluster of release 0.4.0, which restores the new backups',
+const RELEASES = ['0.4.0', '0.5.0'] as const;
+
+test.skipIf(lacks(FULL_LENGTH, ...RELEASES.map(releaseCommit))).for(RELEASES)(
+  'every command works on a cluster of release %s, which restores the new backups',
   { timeout: 1_800_000 },
-  async () => {
-    const [work, released] = [workDirectory(), await releasedQuorate('0.4.0')];
+  async (release) => {
+    const [work, released] = [workDirectory(), await releasedQuorate(release)];
     const machine = (name: string): FolderMachine => new FolderMachine(work, name);
     const [q1, q2, q3, q4, q5] = [machine('q1'), machine('q2'), machine('q3'), machine('q4'), machine('q5')];
     for (const each of [q1, q2, q3, q5]) each.command = released;
@@ -62,7 +64,9 @@ test.skipIf(lacks(FULL_LENGTH, releaseCommit('0.4.0')))(
       each.command = quorateCommand();
       await each.run('can-stop', '--wait');
       await each.restart();
-      if (each === q1) expect((await q4.run('join', invitations[2])).error).toContain('q2, q3 cannot show');
+      if (each !== q1) continue;
+      const { error } = await q4.run('join', invitations[2]);
+      expect(error.includes('q2, q3 cannot show'), error).toBe(release === '0.4.0');
     }
 
     expect((await q1.run(...init)).error).toContain('exists already');
