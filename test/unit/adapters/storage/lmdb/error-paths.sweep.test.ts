@@ -1,9 +1,10 @@
 /** Damage and failures that LMDB would obey, crash on, or report under another name. */
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { DamagedDataError, isDamage } from '#core/base/damage.ts';
+import { isDamage } from '#core/base/damage.ts';
 import { NoSpaceError } from '#core/mvcc/backend.ts';
 import { openLmdbBackend, type LmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { commitFailure } from '#adapters/storage/lmdb/failures.ts';
@@ -73,14 +74,22 @@ test.each([0, 1])(
   },
 );
 
-test('a commit that hits a damaged page throws DamagedDataError', async () => {
+test('a commit that hits a damaged page throws DamagedDataError', () => {
   for (const { table, kind, offset } of lmdbPages(path))
     if (table === 'rev' && kind === 'leaf') zeroBlock(path, offset);
-  const backend = open();
-  const committed = fill(backend, 'a');
-  await expect(committed).rejects.toThrow(DamagedDataError);
-  await expect(committed).rejects.toThrow('MDB_BAD_TXN');
-  backend.close();
+  // LMDB reports the page on its process's standard error.
+  const script = `
+    import { DamagedDataError } from '#core/base/damage.ts';
+    import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
+    import { commit } from '../../../../conformance/backend/support.ts';
+    const backend = openLmdbBackend({ path: process.argv[1], noSync: true, mapSizeBytes: 2 ** 26 });
+    await commit(backend, (batch) => batch.put('rev', Buffer.from('a0'), new Uint8Array(500)))
+      .catch((error) => console.log(error instanceof DamagedDataError, error.message));
+    backend.close();`;
+  const options = { cwd: import.meta.dirname, encoding: 'utf8', stdio: 'pipe' } as const;
+  expect(execFileSync(process.execPath, ['--input-type=module', '-e', script, path], options)).toMatch(
+    /^true .*MDB_BAD_TXN/,
+  );
 });
 
 test('a lock file that cannot be opened is a system error, and the unchanged database opens once the obstacle is removed', () => {
