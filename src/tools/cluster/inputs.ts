@@ -24,13 +24,18 @@ export interface Given extends SettingsChoice {
 
 /** The input comes before the `stored` choices, except that a known backup keeps its variables. */
 export function chooseSettings(context: Context, given: Given, ...stored: readonly SettingsChoice[]): SettingsChoice {
-  const { report } = context;
   const known = mergeSettings(...stored);
   const url = backupUrlOf(mergeSettings(given, known));
   const bringsKey = url !== backupUrlOf(known) && given.environment?.['AWS_ACCESS_KEY_ID'] !== undefined;
   const keepsVariables = given.storesCredentials !== true && !bringsKey;
   const choice = mergeSettings(keepsVariables ? { environment: known.environment } : {}, given, ...stored);
-  if (url === undefined && (given.backupKey ?? given.missingKeyFile) !== undefined)
+  checkBackupKey(context, given, choice);
+  checkVariables(context, given, choice, known);
+  return choice;
+}
+
+function checkBackupKey({ report }: Context, given: Given, choice: SettingsChoice): void {
+  if (backupUrlOf(choice) === undefined && (given.backupKey ?? given.missingKeyFile) !== undefined)
     report.warn('the backup key is not used, because there is no --backup-to');
   else if (given.missingKeyFile !== undefined) {
     const problem = `the backup-key-file of --settings, ${given.missingKeyFile}, does not exist`;
@@ -39,18 +44,20 @@ export function chooseSettings(context: Context, given: Given, ...stored: readon
   }
   if (given.removesKey === true && given.backupKey === undefined && choice.backupKey !== undefined)
     throw new Error('a backup keeps its encryption: omit the empty backup-key-file');
-  const shell = url?.startsWith('s3:') === true ? backupVariables(given.environment ?? {}) : {};
+}
+
+function checkVariables({ report, host }: Context, given: Given, choice: SettingsChoice, known: SettingsChoice): void {
+  const shell = backupUrlOf(choice)?.startsWith('s3:') === true ? backupVariables(given.environment ?? {}) : {};
   if (given.storesCredentials === true && Object.keys(shell).length === 0)
     throw new Error('--store-credentials needs an S3 backup, and AWS_ variables in this shell');
   const [taken, unused] = [unmetNames(choice.environment, known.environment), unmetNames(shell, choice.environment)];
   if (taken !== '')
     report.warn(
-      `using this shell's ${taken}, to be stored in ${context.host.layout.environmentFile} and in ` +
-        (context.host.layout.pod === undefined ? 'invitations' : 'the manifest'),
+      `using this shell's ${taken}, to be stored in ${host.layout.environmentFile} and in ` +
+        (host.layout.pod === undefined ? 'invitations' : 'the manifest'),
     );
   if (unused !== '')
     report.warn(`the backup keeps its stored variables; to use this shell's ${unused}, add --store-credentials`);
-  return choice;
 }
 
 function unmetNames(wanted: Environment = {}, actual: Environment = {}): string {

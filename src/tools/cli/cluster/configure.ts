@@ -42,7 +42,12 @@ export async function runConfigure(context: Context, args: Args): Promise<Outcom
   const rest = isKubeadm(host)
     ? await recordSettings({ ...context, host }, Object.keys(options), result, request.cluster)
     : { lines: isChanged ? [NEXT] : [], json: {} };
-  const outcome = {
+  const outcome = outcomeOf(name, result, rest);
+  return hadApi && result.state === 'serving' ? withApi(context, outcome) : outcome;
+}
+
+function outcomeOf(name: string, result: Configured, rest: Outcome): Outcome {
+  return {
     ...rest,
     lines: [
       `${name} ${RESULTS[result.state]}.`,
@@ -51,7 +56,6 @@ export async function runConfigure(context: Context, args: Args): Promise<Outcom
     ],
     json: { name, ...result, ...rest.json },
   };
-  return hadApi && result.state === 'serving' ? withApi(context, outcome) : outcome;
 }
 
 /** The certificate changes last, so that a refusal changes nothing. */
