@@ -11,7 +11,7 @@ interface Remark {
 const REMARKS: Readonly<Record<string, Remark>> = {
   'etcdserverpb.KV/Range': {
     status: 'differs',
-    note: 'With `keys_only`, each key includes its `lease`, as in etcd up to 3.6. etcd 3.7 omits it, because its index does not store leases.',
+    note: 'With `keys_only`, each key includes its `lease`, as in etcd up to 3.6. etcd 3.7 omits it, because its index does not store leases. Some [huge ranges](limits.md#huge-ranges) are refused.',
   },
   'etcdserverpb.KV/RangeStream': {
     status: 'differs',
