@@ -92,6 +92,8 @@ export class Lane {
 
   /** What the next waiter needs, or 0. */
   get wantedBytes(): number {
+    // Each read of a key asks, and need not pay for an iterator.
+    if (this.#queues.size === 0) return 0;
     for (const [first] of this.#queues.values()) return first?.bytes ?? 0;
     return 0;
   }

@@ -45,7 +45,7 @@ export class WriteWindow {
   }
 
   get isOpen(): boolean {
-    return this.#inFlightBytes < this.#bytes;
+    return this.#inFlightBytes() < this.#bytes;
   }
 
   /** Returns the offset at which the write ends. */
@@ -65,8 +65,8 @@ export class WriteWindow {
     const endedBytes = this.#endedOffset() - this.#shrunkAtOffset;
     this.#shrunkAtOffset += endedBytes;
     if (backlog === 0) return;
-    const uncommittedBytes = Math.max(0, this.#inFlightBytes - backlog * this.#meanCostBytes);
-    const usedBytes = Math.min(this.#bytes, this.#inFlightBytes + endedBytes + this.baseBytes);
+    const uncommittedBytes = Math.max(0, this.#inFlightBytes() - backlog * this.#meanCostBytes);
+    const usedBytes = Math.min(this.#bytes, this.#inFlightBytes() + endedBytes + this.baseBytes);
     const targetBytes = Math.min(usedBytes, uncommittedBytes + this.baseBytes);
     this.#bytes = this.#hasGrown ? Math.max(targetBytes, usedBytes - SHRINK_SHARE * endedBytes) : targetBytes;
   }
@@ -91,7 +91,7 @@ export class WriteWindow {
     this.#bytes = Math.min(this.#bytes, this.#bytesMax);
   }
 
-  get #inFlightBytes(): number {
+  #inFlightBytes(): number {
     return this.#offset - this.#endedOffset();
   }
 }

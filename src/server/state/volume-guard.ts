@@ -127,7 +127,7 @@ export class VolumeGuard {
     const { fileBytes, reusableBytes } = this.#deps;
     const growthBytes = this.spareBytes - this.#headroomBytes;
     if (growthBytes >= fileBytes() - reusableBytes()) return undefined;
-    return Math.max(growthBytes, this.#compactionBytes) / COMPACTION_COMMITS;
+    return Math.max(growthBytes, this.#compactionBytes()) / COMPACTION_COMMITS;
   }
 
   /** The part of the database's volume that the file may not grow into. */
@@ -153,7 +153,7 @@ export class VolumeGuard {
     this.#sample();
     const reserveBytes = Math.min(reserveOf(this.#database), reserveOf(this.#wal ?? UNKNOWN));
     // Each time the alarm is cleared, peers may admit a few more writes of the size that did not fit here.
-    const valueBytes = this.#canAffordGrowth ? 0 : (this.#refusedBytes ?? 0);
+    const valueBytes = this.#canAffordGrowth() ? 0 : (this.#refusedBytes ?? 0);
     const fits = this.#fits(Math.min(costBytes, reserveBytes / 4), valueBytes);
     if (fits) this.#setRefused(undefined);
     return fits;
@@ -201,16 +201,17 @@ export class VolumeGuard {
   /** A value may share a block with others, and then need a longer run than its own. If there is none, the file grows. */
   #creditBytes(valueBytes: number): number {
     const pages = this.#freePages;
-    const bytes = pages?.bytesFor(this.#canAffordGrowth ? valueBytes : Math.max(valueBytes, pages.sharedBytesMax)) ?? 0;
-    return Math.max(0, bytes - this.#compactionBytes);
+    const bytes =
+      pages?.bytesFor(this.#canAffordGrowth() ? valueBytes : Math.max(valueBytes, pages.sharedBytesMax)) ?? 0;
+    return Math.max(0, bytes - this.#compactionBytes());
   }
 
-  get #compactionBytes(): number {
+  #compactionBytes(): number {
     return Math.min(COMPACTION_BYTES_MAX, reserveOf(this.#database));
   }
 
   /** Whether the WAL would survive an unexpected growth of the file. */
-  get #canAffordGrowth(): boolean {
+  #canAffordGrowth(): boolean {
     return this.#database.freeBytes >= reserveOf(this.#database) + this.#headroomBytes / 2;
   }
 
