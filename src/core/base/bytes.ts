@@ -86,7 +86,8 @@ export function successor(bytes: Uint8Array): Uint8Array {
 export function toBinaryString(bytes: Uint8Array): string {
   let out = '';
   for (let at = 0; at < bytes.length; at += 4096) {
-    out += String.fromCharCode.apply(null, bytes.subarray(at, at + 4096) as unknown as number[]);
+    const part = bytes.length <= 4096 ? bytes : bytes.subarray(at, at + 4096);
+    out += String.fromCharCode.apply(null, part as unknown as number[]);
   }
   return out;
 }
