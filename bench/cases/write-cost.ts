@@ -26,7 +26,7 @@ export function writeCostCase(sizes: Sizes, members: number, options: Kubernetes
     family: 'write-cost',
     title: 'the cost of a write in the shape of production',
     conditions: productionConditions(options),
-    extraTimeMs: 3 * (settings.warmupMs + settings.durationMs),
+    extraTimeMs: 4 * (settings.warmupMs + settings.durationMs),
     run,
   });
 }
@@ -49,11 +49,18 @@ async function run(deployment: Deployment): Promise<Measurement[]> {
     return figures;
   };
   const mix = await productionLoad(deployment);
-  const light = await deployment.measure(mix, { warmupMs, durationMs, speed: mix.speedFor(LIGHT_PER_SECOND) });
+  const speed = mix.speedFor(LIGHT_PER_SECOND);
+  const updating = await updates(deployment);
+  // V8's compiler allocates too, so the first pass is dropped.
+  await count(updating);
+  const updated = await count(updating);
+  const mixed = await count(mix);
+  // This comes last, because etcd keeps the preload's large entries in memory until 10,000 more have followed.
+  const light = await deployment.measure(mix, { warmupMs, durationMs, speed });
   return [
+    ...inPhase('updates', updated),
+    ...inPhase('mix', mixed),
     ...inPhase(`${LIGHT_PER_SECOND} writes/s`, light.figures),
-    ...inPhase('mix', await count(mix)),
-    ...inPhase('updates', await count(await updates(deployment))),
   ];
 }
 
