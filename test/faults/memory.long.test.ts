@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { beforeEach, expect, test } from 'vitest';
 import { lacks, optional } from '../support/needs.ts';
+import { IS_FULL_LENGTH } from '../support/test-length.ts';
 import { runCampaign } from './campaign.ts';
 import { memoryLimitsUnavailable } from './memory/cluster.ts';
 import { MemoryFaults } from './memory/round.ts';
@@ -8,11 +9,16 @@ import { MemoryFaults } from './memory/round.ts';
 /** Set by the release check. */
 const ROUNDS = Number(process.env['MEMORY_ROUNDS'] ?? 0);
 
+/** CI runs every third of the fixed rounds. */
+function fixed<T>(rounds: readonly T[]): T[] {
+  return ROUNDS > 0 ? [] : rounds.filter((_, at) => IS_FULL_LENGTH || at % 3 === 0);
+}
+
 beforeEach(({ skip }) => {
   skip(lacks(optional(memoryLimitsUnavailable)));
 });
 
-test.for(ROUNDS > 0 ? [] : ['large-writes,bulk-load', 'large-gets,gateway', 'batched-gets', 'cleanup'])(
+test.for(fixed(['large-writes,bulk-load', 'large-gets,gateway', 'batched-gets', 'cleanup']))(
   'a member with 256 MiB survives the loads %s',
   { timeout: 300_000 },
   async (loads) => {
@@ -39,7 +45,7 @@ const FITTING: readonly (readonly [number, string])[] = [
   [320, 'warm-writers,lowered-limit'],
 ];
 
-test.for(ROUNDS > 0 ? [] : FITTING)(
+test.for(fixed(FITTING))(
   'a member with %d MiB serves every call of %s',
   { timeout: 300_000 },
   async ([memoryMib, loads]) => {

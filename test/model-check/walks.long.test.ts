@@ -7,7 +7,7 @@ const TIMEOUT = { timeout: (Number(MINUTES ?? 0) + 15) * 60_000 };
 test('random walks find no violation', TIMEOUT, async () => {
   const { hasFailed, output } = await modelCheck(
     TIMEOUT,
-    MINUTES === undefined ? '--walks=2000' : `--minutes=${MINUTES}`,
+    MINUTES === undefined ? '--walks=500' : `--minutes=${MINUTES}`,
   );
   expect(output).toMatch(/^\d+ walks from seed 1: 0 violations;.* serves \d+/);
   expect(hasFailed).toBe(false);

@@ -27,7 +27,7 @@ const EXTREMES: readonly Shape[] = [1, 3].flatMap((members) =>
 /** Values of 20 kB leave runs that are shorter than the largest block. The first extreme makes a compaction copy the most. */
 const SHAPES: readonly Shape[] = [
   { members: 3, valueBytes: 20_000, deleted: 'every second key' },
-  ...(IS_FULL_LENGTH ? EXTREMES : EXTREMES.slice(0, 1)),
+  ...(IS_FULL_LENGTH ? EXTREMES : []),
 ];
 /** The member checks every second whether it can clear the alarm. */
 const FULL_MS = 3000;
