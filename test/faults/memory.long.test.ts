@@ -41,8 +41,9 @@ const FITTING: readonly (readonly [number, string])[] = [
   [512, 'many-connections,tls'],
   [1024, 'write-burst'],
   [256, 'warm-writers'],
-  [640, 'many-connections,raised-limit'],
+  [512, 'many-connections,tls,raised-limit'],
   [320, 'warm-writers,lowered-limit'],
+  [640, 'many-connections,raised-limit'],
 ];
 
 test.for(fixed(FITTING))(

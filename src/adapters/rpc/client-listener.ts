@@ -22,9 +22,9 @@ const FIRST_BYTES_TIMEOUT_MS = 300_000;
 const DESCRIPTORS_MAX = Math.max(64, openFilesMax() - 512);
 /** Each listener may have this many connections regardless of the limit, so clients cannot lock out health probes. */
 const OWN_CONNECTIONS_MIN = 64;
-/** The memory of a connection that writes small chunks. Over TLS, Node keeps a buffer for each direction. */
-const PLAIN_CONNECTION_BYTES = 24 * 1024;
-const TLS_CONNECTION_BYTES = 60 * 1024;
+/** The memory of a connection that writes small chunks. Over TLS, Node also keeps a buffer for each direction. */
+const CONNECTION_BYTES = 24 * 1024;
+const TLS_BUFFER_BYTES = 36 * 1024;
 /** The open connections of all listeners, which share the process's file descriptors. */
 const open = new Set<Socket>();
 
@@ -128,12 +128,14 @@ export class ClientListener {
   /** Tracks a new connection. At the limit, closes the oldest connection of unknown protocol, or else the new one. */
   #count(socket: Socket): void {
     const { pool, tls } = this.#options;
-    const bytes = tls === undefined ? PLAIN_CONNECTION_BYTES : TLS_CONNECTION_BYTES;
-    const permit = pool?.standing.charge(bytes);
+    const permit = pool?.standing.charge(CONNECTION_BYTES);
+    const buffers = tls === undefined ? undefined : pool?.tlsBuffers;
+    buffers?.resize(buffers.bytes + TLS_BUFFER_BYTES);
     open.add(socket);
     this.#openHere++;
     socket.once('close', () => {
       permit?.release();
+      buffers?.resize(buffers.bytes - TLS_BUFFER_BYTES);
       open.delete(socket);
       this.#openHere--;
     });

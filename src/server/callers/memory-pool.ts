@@ -82,6 +82,8 @@ export class MemoryPool implements LaneOwner {
   readonly lanes: readonly Lane[] = [...this.#rules.keys()];
   /** The part of `standing` that connections take for large writes to their sockets. */
   readonly writeBuffers: Permit = this.standing.charge();
+  /** The part of `standing` that TLS keeps for each connection. Like writeBuffers, it is outside V8's heap. */
+  readonly tlsBuffers: Permit = this.standing.charge();
   readonly refusals: Refusals;
   readonly evictor: Evictor;
   /** Called after every TURNOVER_BYTES of garbage. */
@@ -249,7 +251,8 @@ export class MemoryPool implements LaneOwner {
       lane === this.standing
         ? Math.max(this.floorBytes + leftBytes * share, this.#sizeBytes * STANDING_SHARE_MIN * (1 + this.#lentShare))
         : this.floorBytes + leftBytes * share * (waits ? this.#waitingLentShare : this.#lentShare);
-    return Math.min(bytes, bytesMax, waits ? Infinity : this.#objectBytesMax);
+    const bufferBytes = lane === this.standing ? this.writeBuffers.bytes + this.tlsBuffers.bytes : 0;
+    return Math.min(bytes, bytesMax, waits ? Infinity : this.#objectBytesMax + bufferBytes);
   }
 
   solePermitBytesMax(lane: Lane): number {

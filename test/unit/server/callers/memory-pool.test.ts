@@ -123,6 +123,9 @@ test('pressure, socket buffers and a new size change what a lane may borrow', ()
   pool.resize(800 * MIB, 100 * MIB);
   clock.advance(0);
   expect([granted, pool.standing.limitBytes]).toEqual([['a'], 100 * MIB]);
+  pool.tlsBuffers.resize(30 * MIB);
+  pool.writeBuffers.resize(5 * MIB);
+  expect([pool.standing.limitBytes, pool.calls.limitBytes]).toEqual([135 * MIB, 100 * MIB]);
 });
 
 test('a response counts once, from when it is built until its last stream has sent it', () => {
