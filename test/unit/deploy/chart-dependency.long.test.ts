@@ -1,12 +1,13 @@
 /** What the Helm chart renders below a parent, and for the values of the last release. */
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
+import { QUORATE_VERSION } from '#adapters/config/version.ts';
 import { lacks, program } from '../../support/needs.ts';
 import { CHART, writeParentChart } from '../../support/parent-chart.ts';
 import { releaseCommit, releasedTree } from '../../support/released-quorate.ts';
@@ -67,7 +68,14 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
     let reused: string;
 
     beforeAll(async () => {
-      released = join(await releasedTree('0.5.0'), 'deploy/helm/quorate');
+      released = join(dir, 'released/quorate');
+      cpSync(join(await releasedTree('0.5.0'), 'deploy/helm/quorate'), released, { recursive: true });
+      // The default image follows appVersion, and is meant to change.
+      const metadata = join(released, 'Chart.yaml');
+      writeFileSync(
+        metadata,
+        readFileSync(metadata, 'utf8').replace(/^appVersion: .*/m, `appVersion: ${QUORATE_VERSION}`),
+      );
       reused = join(dir, 'quorate');
       cpSync(CHART, reused, { recursive: true });
       cpSync(join(released, 'values.yaml'), join(reused, 'values.yaml'));
