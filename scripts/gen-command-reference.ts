@@ -14,6 +14,8 @@ import { code, table, writePage } from './generated-page.ts';
 const CONNECTION = connectionOptions({});
 /** Options that many commands define as `init` does. The page describes them once. */
 const COMMON_NAMES = ['dir', 'timeout', 'command-timeout', 'write-out'];
+/** A command that shares this many further options with an earlier one refers to that command. */
+const BORROWED_MIN = 3;
 
 interface Definition {
   readonly name: string;
@@ -74,6 +76,23 @@ function optionTable(options: readonly [string, Options][]): string {
   return table(['option', 'value', 'default', 'meaning'], options.map(optionCells));
 }
 
+/** The options in the tables of the sections so far, by command. */
+const described = new Map<string, Definition['options']>();
+
+function borrowedOf(own: readonly [string, Options][]): { from: string; flags: string[] } | undefined {
+  const candidates = Array.from(described, ([from, options]) => ({
+    from,
+    flags: own.filter(([flag, option]) => isDeepStrictEqual(option, options[flag])).map(([flag]) => flag),
+  }));
+  return candidates
+    .filter(({ flags }) => flags.length >= BORROWED_MIN)
+    .sort((a, b) => b.flags.length - a.flags.length)[0];
+}
+
+function linkTo(name: string): string {
+  return `[${name}](#${name.replace(' ', '-')})`;
+}
+
 function section({ name, usage, description, options }: Definition, common: Definition['options']): string[] {
   const visible = Object.entries(options).filter(([, option]) => option.hidden !== true);
   const shared = visible.filter(([flag, option]) => isDeepStrictEqual(option, common[flag])).map(([flag]) => flag);
@@ -81,6 +100,9 @@ function section({ name, usage, description, options }: Definition, common: Defi
   const own = visible.filter(
     ([flag, option]) => !shared.includes(flag) && !(connects && isDeepStrictEqual(option, CONNECTION[flag])),
   );
+  const borrowed = borrowedOf(own);
+  const listed = own.filter(([flag]) => borrowed?.flags.includes(flag) !== true);
+  described.set(name, Object.fromEntries(listed));
   const also = [
     ...(connects ? ['the [connection options](#connecting)'] : []),
     ...shared.map((flag) => `[\`--${flag}\`](#common-options)`),
@@ -88,7 +110,8 @@ function section({ name, usage, description, options }: Definition, common: Defi
   return [
     `### ${name}`,
     `${code(`quorate ${name} ${usage}`.trim())}: ${escaped(description)}.${also.length > 0 ? ` It also takes ${new Intl.ListFormat('en-GB').format(also)}.` : ''}`,
-    optionTable(own),
+    borrowed ? `As in ${linkTo(borrowed.from)}: ${borrowed.flags.map((flag) => code(`--${flag}`)).join(', ')}.` : '',
+    optionTable(listed),
     COMMAND_NOTES[name] ?? '',
   ];
 }
@@ -101,7 +124,7 @@ const page = [
   '# Command reference',
   "<!-- Generated from the commands' definitions and scripts/command-notes.ts by scripts/gen-command-reference.ts. Do not edit. -->",
   'Without a command, `quorate` runs a server with [these flags](flags.md). `quorate help COMMAND` prints the options of a command. One that has no effect causes a warning.',
-  definitions.map(({ name }) => `[${name}](#${name.replace(' ', '-')})`).join(' · '),
+  definitions.map(({ name }) => linkTo(name)).join(' · '),
   '## Connecting',
   CONNECTING,
   optionTable(Object.entries(CONNECTION)),
