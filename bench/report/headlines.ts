@@ -6,6 +6,9 @@ import type { Headlines } from './selection.ts';
 import { boldIfBetter, find, machinesOf, type Measured, SERVERS, versionsOf, winnerOf } from './summary.ts';
 import { failuresOf } from './verdict.ts';
 
+const ROUNDS_MIN = 5;
+/** Two runs agree if their ratios of quorate's median to etcd's differ by at most this factor. */
+const RATIO_DRIFT_MAX = 1.3;
 const COLOUR = { quorate: '#2a9d8f', etcd: '#9aa5b1', text: '#1f2328', note: '#59636e' } as const;
 /** In pixels. */
 const LAYOUT = {
@@ -25,14 +28,28 @@ export function headlineRows(runs: readonly Results[], { rows, etcdAhead }: Head
   return [...rows.map((selection) => find(runs, selection)), loss];
 }
 
+/** A headline needs two runs that agree. One run can catch a server at a bad time, in all of its rounds. */
+export function requireConfirmed({ selection, row }: Measured): void {
+  const [ratio, previous] = [row, row.previous].map((run) => {
+    const { quorate, etcd } = run ?? {};
+    if (quorate === undefined || etcd === undefined || Math.min(quorate.values.length, etcd.values.length) < ROUNDS_MIN)
+      throw new Error(`"${selection.label}" needs two runs of ${ROUNDS_MIN} rounds: give both to --publish-from`);
+    return quorate.median / etcd.median;
+  }) as [number, number];
+  if (Math.max(ratio / previous, previous / ratio) > RATIO_DRIFT_MAX) {
+    const ratios = `${rounded(previous)} and ${rounded(ratio)} times etcd's`;
+    throw new Error(`the runs of "${selection.label}" disagree (${ratios}): remove it from the README's selection`);
+  }
+}
+
 /** Followed by a paragraph that names its sources. */
 export function headlineTable(shown: readonly Measured[]): string {
-  const body = shown.map((measured) => [labelOf(measured), ...SERVERS.map((server) => cell(measured, server))]);
+  const body = shown.map((measured) => [measured.selection.label, ...SERVERS.map((server) => cell(measured, server))]);
   const runs = shown.map(({ run }) => run);
   return [
     ...table(['Median'], SERVERS, body),
     '',
-    `Bold is better; without bold, the rounds show no clear winner. Measured with ${versionsOf(runs)} on ${machinesOf(runs)}, which all members share.`,
+    `Bold marks a clear winner in two runs of five rounds. Measured with ${versionsOf(runs)} on ${machinesOf(runs)}, which all members share.`,
   ].join('\n');
 }
 
@@ -55,7 +72,7 @@ export function headlineChart(shown: readonly Measured[]): string {
     });
     const note = `${row.better === 'more' ? 'more' : 'less'} is better${winnerOf(measured) === undefined ? '; no clear winner' : ''}`;
     return [
-      text(margin, top + 13, COLOUR.text, labelOf(measured)),
+      text(margin, top + 13, COLOUR.text, measured.selection.label),
       text(margin, top + labelHeight + 13, COLOUR.note, note),
       ...bars,
     ];
@@ -67,10 +84,6 @@ export function headlineChart(shown: readonly Measured[]): string {
     ...shapes,
     '</svg>\n',
   ].join('\n');
-}
-
-function labelOf({ selection, run }: Measured): string {
-  return run.rounds === 1 ? `${selection.label} (one round)` : selection.label;
 }
 
 function cell(measured: Measured, server: ServerKind): string {

@@ -5,10 +5,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
-import { headlineChart, headlineRows, headlineTable } from './headlines.ts';
+import { headlineChart, headlineRows, headlineTable, requireConfirmed } from './headlines.ts';
 import type { Results, Row } from './results.ts';
 import { HEADLINES, SUMMARY } from './selection.ts';
-import { summaryTables } from './summary.ts';
+import { machinesOf, summaryTables, versionsOf } from './summary.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
 const FILE = join(ROOT, 'bench', 'published.json');
@@ -46,14 +46,28 @@ export async function publish(added: readonly Results[]): Promise<void> {
 export function withRun(published: readonly Results[], run: Results): readonly Results[] {
   const objection = objectionTo(run);
   if (objection !== undefined) throw new Error(`the run of ${run.date} cannot be published: ${objection}`);
-  const rows = completeRows(run);
-  const keyOf = (row: Row, { tls }: Results): string => JSON.stringify([row.case, row.conditions, tls]);
+  const rows = completeRows(run).map((row) => withPrevious(row, run, published));
   const measured = new Set(rows.map((row) => keyOf(row, run)));
   const kept = published.map((old) => ({ ...old, rows: old.rows.filter((row) => !measured.has(keyOf(row, old))) }));
   // The rest of a failure's text can hold a server's log, with local paths.
   const failures = failuresWithoutBaseline(run).map((text) => text.slice(0, text.indexOf(':')));
   const { baseline: _, ...versions } = run.versions;
   return [{ ...run, versions, rows, failures }, ...kept].filter((each) => each.rows.length > 0);
+}
+
+function keyOf(row: Row, { tls }: Results): string {
+  return JSON.stringify([row.case, row.conditions, tls]);
+}
+
+function withPrevious(row: Row, run: Results, published: readonly Results[]): Row {
+  const setUpOf = (one: Results): string => `${versionsOf([one])} on ${machinesOf([one])}`;
+  for (const old of published.filter((one) => setUpOf(one) === setUpOf(run))) {
+    const same = old.rows.find((each) => each.name === row.name && keyOf(each, old) === keyOf(row, run));
+    if (same?.quorate === undefined || same.etcd === undefined) continue;
+    // A run that is published twice must not confirm itself.
+    return old.date === run.date ? same : { ...row, previous: { quorate: same.quorate, etcd: same.etcd } };
+  }
+  return row;
 }
 
 function objectionTo({ size, busy, versions, commit }: Results): string | undefined {
@@ -89,6 +103,7 @@ export async function pages(
   runs: readonly Results[],
 ): Promise<readonly { readonly path: string; readonly text: string }[]> {
   const headlines = headlineRows(runs, HEADLINES);
+  for (const headline of headlines) requireConfirmed(headline);
   const [readme, manual] = [join(ROOT, 'README.md'), join(ROOT, 'docs', 'benchmarks.md')];
   const image = `![The figures of the table below, as bars](${CHART})`;
   return [

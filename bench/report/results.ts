@@ -24,6 +24,8 @@ export interface Row {
   readonly quorate?: Figure;
   readonly etcd?: Figure;
   readonly baseline?: Figure;
+  /** In a published row: the figures of the run that it replaced, if that had the same versions and machine. */
+  readonly previous?: Pick<Row, 'quorate' | 'etcd'>;
   /** How many times better quorate's median is than etcd's. The reports show verdictOf() instead. */
   readonly ratio?: number;
   /** The upper limit for quorate's figure, if there is a goal. */

@@ -19,41 +19,48 @@ export interface Headlines {
 
 const PRODUCTION = 'production-3-members';
 const DISTURBANCE = 'disturbance-3-members';
-const DISK_WRITES = select('kubernetes-5k', '3,000 IOPS: device write bytes', 'Disk writes with 5,000 nodes');
-const HASH = select('pauses', 'HashKV: took', 'Time to hash the store (HashKV)');
-const PRODUCTION_ROWS = [
-  select(PRODUCTION, 'capacity', 'Capacity: the highest sustained rate of Kubernetes writes'),
-  select(
-    DISTURBANCE,
-    'leader paused: until normal',
-    'Time until service is normal, after the leader pauses for 2 s at 60% of each capacity',
-  ),
-];
-const OVERLOAD_LAG = select(
-  PRODUCTION,
-  'overload: greatest watch lag',
-  'Greatest lag of a watcher, under writes at twice each capacity',
+const CAPACITY = select(PRODUCTION, 'capacity', 'Capacity: the highest sustained rate of Kubernetes writes');
+const LATENCY = select(PRODUCTION, 'light load: write p99', 'p99 latency at 150 writes/s');
+const CPU = select(PRODUCTION, 'light load: server CPU', 'CPU of all members at 150 writes/s');
+const CRASH = select(
+  'leader-kill-writers',
+  'slowest write',
+  "Slowest small put, without TLS, when the leader's process dies",
 );
-const SEQUENTIAL_PUTS = select('put-1x1', 'rate', 'Sequential puts of one client to a single member');
-const PRODUCTION_MEMORY = select(
-  PRODUCTION,
-  'half load: peak anonymous memory',
-  "Memory without the page cache, with 5,000 pods at half of etcd's capacity",
-);
+const SEQUENTIAL_PUTS = select('put-1x1', 'rate', 'Sequential small puts to one member, without TLS');
 
 /** For README.md: at most six rows. */
 export const HEADLINES: Headlines = {
-  rows: [...PRODUCTION_ROWS, OVERLOAD_LAG, SEQUENTIAL_PUTS],
-  etcdAhead: [PRODUCTION_MEMORY, DISK_WRITES, HASH],
+  rows: [CAPACITY, LATENCY, CRASH, SEQUENTIAL_PUTS],
+  etcdAhead: [CPU],
 };
 
 /** For docs/benchmarks.md. At most 40 rows, with those in which etcd is ahead. The rest stays in bench/published.json. */
 export const SUMMARY: readonly Selection[] = [
   ...group('The production shape', [
-    ...PRODUCTION_ROWS,
+    CAPACITY,
+    select(PRODUCTION, 'light load: write p50', 'Median latency at 150 writes/s'),
+    LATENCY,
+    CPU,
+    select(
+      'write-cost-3-members',
+      '300 writes/s: peak anonymous memory',
+      'Memory without the page cache at 300 writes/s',
+    ),
+    select('write-cost-3-members', 'mix: CPU per write', 'CPU per write with 24 in flight'),
+  ]),
+  ...group('Pauses and overload in the production shape', [
+    select(
+      DISTURBANCE,
+      'leader paused: until normal',
+      'Time until service is normal, after the leader pauses for 2 s at 60% of each capacity',
+    ),
     select(DISTURBANCE, 'leader paused: failed writes', 'Writes that fail when the leader pauses for 2 s'),
-    OVERLOAD_LAG,
-    PRODUCTION_MEMORY,
+    select(
+      PRODUCTION,
+      'overload: greatest watch lag',
+      'Greatest lag of a watcher, under writes at twice each capacity',
+    ),
     select(
       PRODUCTION,
       'overload: peak anonymous memory',
@@ -61,24 +68,17 @@ export const SUMMARY: readonly Selection[] = [
     ),
   ]),
   ...group('One member under the load of 5,000 nodes', [
-    select('kubernetes-5k', '3,000 IOPS: write p99', 'p99 latency of writes'),
-    select('kubernetes-5k', 'write p99', 'p99 latency of writes, soon after loading the pods'),
     select('kubernetes-5k', '3,000 IOPS: server CPU', 'CPU'),
-    DISK_WRITES,
     select('kubernetes-5k', '3,000 IOPS: peak anonymous memory', 'Memory without the page cache'),
-    select('kubernetes-5k', 'peak anonymous memory', 'Memory without the page cache, soon after loading the pods'),
     select('list-paged-5k', 'duration', 'LIST of 150,000 pods'),
   ]),
   ...group('A Kubernetes cluster that is split over three stores', [
     select('shares-leases', 'capacity', 'Write capacity of the store for Leases'),
     select('shares-events', 'capacity', 'Write capacity of the store for Events'),
     select('shares-rest', 'capacity', 'Write capacity of the store for all other resources'),
-    select('shares-leases', 'projected: server CPU', 'Projected CPU for the Leases of 100,000 nodes'),
-    select('shares-events', 'projected: server CPU', 'Projected CPU for the Events of 100,000 nodes'),
-    select('shares-rest', 'projected: server CPU', 'Projected CPU for all other resources of 100,000 nodes'),
   ]),
   ...group('Faults and restarts', [
-    select('leader-kill-writers', 'slowest write', 'Slowest write when the leader crashes'),
+    CRASH,
     select('leader-sigterm', 'longest time without an acknowledged write', 'Write outage when the leader shuts down'),
     select('slow-disk-follower', 'slow member: write p50', 'Put through a follower whose syncs take 500 ms'),
     select(
@@ -97,11 +97,12 @@ export const SUMMARY: readonly Selection[] = [
     select('bulk-load', 'rate', 'Bulk load into three members'),
   ]),
   ...group('Space and maintenance', [
+    select('kubernetes-5k', 'device bytes per payload byte', 'Write amplification with 5 kB objects'),
     select('kubernetes-5k-40000-b-objects', 'device bytes per payload byte', 'Write amplification with 40 kB objects'),
     select('database-size', '5 kB: after churn', 'Size of a database with 100 MB of values'),
     select('restart-100k', 'anonymous memory after writing', 'Memory without the page cache, with 100,000 small keys'),
-    HASH,
-    select('pauses', 'Snapshot: took', 'Time to save a snapshot'),
+    select('scans', 'HashKV: took', 'Time to hash the store (HashKV)'),
+    select('scans', 'Snapshot: took', 'Time to save a snapshot'),
     select('pauses', 'Defragment: slowest put', 'Slowest put during defragmentation'),
     select('backup', 'time per put, 10 x 50', 'Time per put with a continuous backup, relative to none'),
   ]),

@@ -28,9 +28,14 @@ function summaryOf(shown: readonly Measured[]): string[] {
     groupTable(rows, runs),
   ]);
   const hasOneVersion = distinct(runs, (run) => versionsOf([run])).length === 1;
+  const fileSystem = runs[0]?.machine.fileSystem;
   const commands = runs.map((run, i) => {
     const command = run.command === undefined ? 'The command line was not recorded.' : `\`${run.command}\``;
-    return `${i + 1}. ${command}${hasOneVersion ? '' : ` (${versionsOf([run])})`}`;
+    const notes = [
+      ...(hasOneVersion ? [] : [versionsOf([run])]),
+      ...(run.machine.fileSystem === fileSystem ? [] : [run.machine.fileSystem]),
+    ];
+    return `${i + 1}. ${command}${notes.length === 0 ? '' : ` (${notes.join('; ')})`}`;
   });
   return [environment(runs), ...tables, commands.join('\n')];
 }
@@ -53,8 +58,8 @@ function environment(runs: readonly Results[]): string {
   const syncMicros = runs.map(({ machine }) => machine.fdatasyncMicros);
   return (
     `${versionsOf(runs)}; Node ${listOf(runs, (run) => run.machine.node)}; ` +
-    `Linux ${listOf(runs, (run) => run.machine.kernel)}; ${listOf(runs, (run) => run.machine.fileSystem)}, ` +
-    `where an fdatasync of 4 kB took ${distinct([Math.min(...syncMicros), Math.max(...syncMicros)], String).join(' to ')} µs.`
+    `Linux ${listOf(runs, (run) => run.machine.kernel)}; ${runs[0]?.machine.fileSystem}. ` +
+    `An fdatasync of 4 kB took ${distinct([Math.min(...syncMicros), Math.max(...syncMicros)], String).join(' to ')} µs.`
   );
 }
 
@@ -72,10 +77,12 @@ export function find(runs: readonly Results[], selection: Selection): Measured {
   );
 }
 
-/** A server that failed requests does not win with the time of the others. */
+/** A server that failed requests does not win with the time of the others. If the row has two runs, it must win both. */
 export function winnerOf({ run, row }: Measured): ServerKind | undefined {
   const verdict = verdictOf(row, [], 'etcd');
   if (verdict.kind !== 'ratio') return undefined;
+  const previous = verdictOf({ ...row, ...row.previous }, [], 'etcd');
+  if (previous.kind !== 'ratio' || previous.ratio > 1 !== verdict.ratio > 1) return undefined;
   const ahead = verdict.ratio > 1 ? 'quorate' : 'etcd';
   return failuresOf(row, run.rows, ahead) === undefined ? ahead : undefined;
 }
@@ -88,7 +95,8 @@ export function boldIfBetter(text: string, measured: Measured, server: ServerKin
 function cells(measured: Measured): string[] {
   const { selection, run, row } = measured;
   const verdict = verdictOf(row, run.rows, 'etcd');
-  const hasRatio = verdict.kind === 'ratio' && verdict.ratio > 0 && Number.isFinite(verdict.ratio);
+  const hasRatio =
+    winnerOf(measured) !== undefined && verdict.kind === 'ratio' && verdict.ratio > 0 && Number.isFinite(verdict.ratio);
   const label = run.command === undefined ? withConditions(selection.label, row) : selection.label;
   return [
     run.rounds === 1 ? `${label} †` : label,

@@ -24,7 +24,7 @@ const EXTREMES: readonly Shape[] = [1, 3].flatMap((members) =>
     (['every second key', 'all keys'] as const).map((deleted) => ({ members, valueBytes, deleted })),
   ),
 );
-/** Values of 20 kB leave runs that are shorter than the largest block. The first extreme makes a compaction copy the most. */
+/** Values of 20 kB leave runs that are shorter than the largest block. */
 const SHAPES: readonly Shape[] = [
   { members: 3, valueBytes: 20_000, deleted: 'every second key' },
   ...(IS_FULL_LENGTH ? EXTREMES : []),

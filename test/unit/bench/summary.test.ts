@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { cost, inPhase } from '../../../bench/case.ts';
 import { commandOf } from '../../../bench/options.ts';
-import { headlineChart, headlineRows, headlineTable } from '../../../bench/report/headlines.ts';
+import { headlineChart, headlineRows, headlineTable, requireConfirmed } from '../../../bench/report/headlines.ts';
 import { readPublished, withRun } from '../../../bench/report/published.ts';
 import { type Results, type Row, rowsOf } from '../../../bench/report/results.ts';
 import { HEADLINES, SUMMARY } from '../../../bench/report/selection.ts';
-import { find, summaryTables } from '../../../bench/report/summary.ts';
+import { find, summaryTables, winnerOf } from '../../../bench/report/summary.ts';
 
 const PUT = { case: 'put', name: 'rate', label: 'puts' };
 const RANGE = { case: 'range', name: 'rate', label: 'ranges' };
@@ -131,4 +131,30 @@ test('a smoke run is not published, and neither is a case with a failed round', 
 
 test('the published summary has at most 40 rows', () => {
   expect(SUMMARY.length).toBeLessThanOrEqual(40);
+});
+
+function dated(day: number, quorate: readonly number[], cpuModel = 'CPU A'): Results {
+  const rounds = {
+    quorate: quorate.map((ms) => [cost('rate', ms, 'ms')]),
+    etcd: quorate.map(() => [cost('rate', 100, 'ms')]),
+  };
+  const rows = rowsOf({ name: 'put', title: '', rounds, failures: [] });
+  return { ...run(cpuModel, 'aaa', false, rows), date: `2025-03-0${day}` };
+}
+
+const FIVE = [50, 51, 52, 53, 54];
+const published = (...runs: Results[]) => find(runs.reduce(withRun, []), PUT);
+
+test('a headline needs two runs of five rounds on one machine, with similar ratios', () => {
+  const after = (first: Results) => () => requireConfirmed(published(first, dated(2, FIVE), dated(2, FIVE)));
+  expect(after(dated(1, FIVE))).not.toThrow();
+  for (const first of [dated(2, FIVE), dated(1, FIVE.slice(1)), dated(1, FIVE, 'CPU B')])
+    expect(after(first)).toThrow('needs two runs of 5 rounds');
+  expect(after(dated(1, [90, 90, 90, 90, 90]))).toThrow("disagree (0.90 and 0.52 times etcd's)");
+});
+
+test('a row with two runs has a winner only if both have it', () => {
+  expect(winnerOf(published(dated(1, FIVE), dated(2, FIVE)))).toBe('quorate');
+  expect(winnerOf(published(dated(1, [...FIVE, 110]), dated(2, FIVE)))).toBeUndefined();
+  expect(winnerOf(published(dated(1, [110, 120]), dated(2, FIVE)))).toBeUndefined();
 });
