@@ -83,8 +83,9 @@ test('a commit that hits a damaged page throws DamagedDataError', () => {
     import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
     import { commit } from '../../../../conformance/backend/support.ts';
     const backend = openLmdbBackend({ path: process.argv[1], noSync: true, mapSizeBytes: 2 ** 26 });
-    await commit(backend, (batch) => batch.put('rev', Buffer.from('a0'), new Uint8Array(500)))
-      .catch((error) => console.log(error instanceof DamagedDataError, error.message));
+    await commit(backend, (batch) => {
+      for (let row = 0; row < 20; row++) batch.put('rev', Buffer.from('a' + row), new Uint8Array(500));
+    }).catch((error) => console.log(error instanceof DamagedDataError, error.message));
     backend.close();`;
   const options = { cwd: import.meta.dirname, encoding: 'utf8', stdio: 'pipe' } as const;
   expect(execFileSync(process.execPath, ['--input-type=module', '-e', script, path], options)).toMatch(
