@@ -78,7 +78,10 @@ const KUBERNETES_OPTIONS = {
     describe: 'size of a pod or node object (default: 5000; production: 15000 and 40000)',
   },
   duration: { type: 'number', describe: 'seconds that each phase measures (default: 60; production: 10)' },
-  warmup: { type: 'number', describe: 'seconds of load before the first phase (default: 20; production: 3)' },
+  warmup: {
+    type: 'number',
+    describe: 'seconds of load before the first phase (default: 20; production: 3, but at least 20 for its latency)',
+  },
   'disk-limit': {
     choices: ['off', 'on', 'both'],
     describe: 'measure without or with a limit of 3,000 write IOPS and 125 MB/s (default: both)',

@@ -34,7 +34,10 @@ export class WriteCosts {
   async during(servers: readonly Server[], work: () => Promise<number>): Promise<Measurement[]> {
     const before = await this.#read(servers);
     const writes = await work();
-    if (writes === 0) return [];
+    if (writes === 0) {
+      console.error('SKIPPED the costs of a phase: it completed no write');
+      return [];
+    }
     const after = await this.#read(servers);
     const each = (count: keyof Counts): number => (after[count] - before[count]) / writes;
     const common = [
