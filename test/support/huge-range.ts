@@ -30,6 +30,8 @@ export interface StartedRange {
   bytesPerSecond: number;
   /** Rejects with an RpcError for a gRPC status, or with the transport's error for an aborted body. */
   readonly result: Promise<RangeDigest>;
+  /** Reads at full speed until this many keys have arrived, and then returns to its pace. */
+  advanceTo(keys: number): Promise<void>;
   close(): void;
 }
 
@@ -49,19 +51,25 @@ export async function startRange(
 ): Promise<StartedRange> {
   const response = await send(url, protocol, Buffer.from(prefix), token === '' ? {} : { authorization: token });
   const pace = { bytesPerSecond };
+  const digester = new Digester();
+  let unpacedKeys = 0;
+  const isPaced = (): boolean => digester.keys >= unpacedKeys && !response.body.destroyed;
   async function* paced(): AsyncGenerator<Buffer> {
     for await (const chunk of response.body as AsyncIterable<Buffer>) {
       yield chunk;
-      for (let ms = 0; ms < (1000 * chunk.length) / pace.bytesPerSecond && !response.body.destroyed; ms += 10)
-        await sleep(10);
+      for (let ms = 0; ms < (1000 * chunk.length) / pace.bytesPerSecond && isPaced(); ms += 10) await sleep(10);
     }
     response.checkStatus();
   }
   const close = (): void => response.close();
-  const result = (protocol === 'gRPC' ? digestProtobuf(paced()) : digestJson(paced())).finally(close);
+  const result = (protocol === 'gRPC' ? digestProtobuf : digestJson)(paced(), digester).finally(close);
   // The caller may look at a failure much later, or close the read instead.
   result.catch(() => {});
-  return Object.assign(pace, { result, close });
+  const advanceTo = async (keys: number): Promise<void> => {
+    unpacedKeys = keys;
+    while (digester.keys < keys && !response.body.destroyed) await sleep(100);
+  };
+  return Object.assign(pace, { result, advanceTo, close });
 }
 
 async function send(url: string, protocol: Protocol, key: Buffer, headers: Record<string, string>): Promise<Response> {
@@ -103,6 +111,10 @@ export class Digester {
   readonly #hash = createHash('sha1');
   #keys = 0;
 
+  get keys(): number {
+    return this.#keys;
+  }
+
   add(key: Uint8Array, value: Uint8Array, modRevision: unknown): void {
     this.#hash
       .update(key)
@@ -116,8 +128,8 @@ export class Digester {
   }
 }
 
-async function digestProtobuf(chunks: AsyncIterable<Buffer>): Promise<RangeDigest> {
-  const [input, digester] = [new SegmentReader(chunks), new Digester()];
+async function digestProtobuf(chunks: AsyncIterable<Buffer>, digester: Digester): Promise<RangeDigest> {
+  const input = new SegmentReader(chunks);
   await input.fill(5);
   const end = 5 + Buffer.from(input.take(5)).readUInt32BE(1);
   let count = 0;
@@ -136,8 +148,7 @@ async function digestProtobuf(chunks: AsyncIterable<Buffer>): Promise<RangeDiges
 }
 
 /** Cuts the text at each closing brace, which base64 does not contain. */
-async function digestJson(chunks: AsyncIterable<Buffer>): Promise<RangeDigest> {
-  const digester = new Digester();
+async function digestJson(chunks: AsyncIterable<Buffer>, digester: Digester): Promise<RangeDigest> {
   let [pending, last] = ['', ''];
   for await (const chunk of chunks) {
     const [first, ...others] = chunk.toString('latin1').split('}');

@@ -3,6 +3,7 @@
  * signatures. VERSITYGW names the binary of a server that does.
  */
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -66,6 +67,7 @@ async function startVersitygw(program: string): Promise<S3Server> {
     stdio: ['ignore', 'ignore', 'inherit'],
     env: { HOME: dir, AWS_EC2_METADATA_DISABLED: 'true' },
   });
+  await once(child, 'spawn');
   const ended = new Promise((resolve) => child.once('exit', resolve));
   await until('versitygw responds', async () => (await http(`http://127.0.0.1:${port}/`)).status > 0);
   const stop = async (): Promise<void> => {

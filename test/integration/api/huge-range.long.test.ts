@@ -38,6 +38,8 @@ const SHAPES = [
   { keys: IS_FULL_LENGTH ? 100_000 : 4000, valueBytes: 10_000, threads: 1 },
 ];
 const SLOW = { bytesPerSecond: 300_000 };
+/** A read may delay a compaction for five minutes, in which a busy machine does not finish three reads of 1 GB. */
+const BYTES_AFTER_COMPACTION = 250_000_000;
 const TIMEOUT_MS = IS_FULL_LENGTH ? 1_800_000 : 180_000;
 const PATIENT = { timeoutMs: TIMEOUT_MS };
 
@@ -186,6 +188,7 @@ describe.skipIf(lacks(memoryLimitsUnavailable, ETCD))('a huge range', { timeout:
     expect.soft(listMs[0]).toBeLessThan(IS_FULL_LENGTH ? 1000 : 5000);
     for (const each of reads.splice(PROTOCOLS.length)) each.close();
 
+    await Promise.all(reads.map((each) => each.advanceTo(shape.keys - BYTES_AFTER_COMPACTION / shape.valueBytes)));
     await overwriteAndCompact(member, shape);
     await expect(client.range({ key: 'a', revision: 2 })).rejects.toThrow('compacted');
     await timed('defragmentation', () => client.defragment(PATIENT));
