@@ -18,6 +18,7 @@ export default defineConfig({
     hookTimeout: 120_000,
     expect: { poll: { timeout: WAIT_MS } },
     pool: 'forks',
+    setupFiles: ['test/support/equal-bytes.ts'],
     // Servers inherit it.
     env: { QUORATE_POISON_BUFFERS: '1' },
     // grpc-js sends an IP address as the TLS server name, and a test counts objects with the experimental v8.queryObjects().
