@@ -1,4 +1,4 @@
-/** The suites, each a vitest project. A test file's folder or suffix selects its suite (docs/internals/testing.md). */
+/** The suites, each a vitest project. A test file's path selects its suite (docs/internals/testing.md). */
 
 export interface Suite {
   readonly include: string[];
@@ -12,6 +12,33 @@ export interface Suite {
 const folder = (name: string): string => `test/${name}/**/*.test.ts`;
 const suffix = (name: string): string => `test/**/*.${name}.test.ts`;
 const NOT_SHORT = ['long', 'plane'].map(suffix);
+/** Long files that `.ci/run` has no time for. */
+const EXTENDED = [
+  'attack/*',
+  'doctor/campaign',
+  'faults/damage',
+  'faults/memory',
+  'integration/api/huge-range',
+  'integration/cluster-commands/at-once',
+  'integration/cluster-commands/configure',
+  'integration/cluster-commands/etcd',
+  'integration/cluster-commands/joins',
+  'integration/cluster-commands/own-backup',
+  'integration/commands/reading-commands',
+  'integration/doctor/cluster',
+  'integration/etcd/etcd-data-kill',
+  'integration/etcd/to-etcd',
+  'integration/kubeadm/one-node',
+  'integration/releases/format-upgrade',
+  'integration/releases/upgrade',
+  'integration/storage/full-volume',
+  'integration/storage/scrub-growth',
+  'k8s/apiserver/model',
+  'model-check/walks',
+  'operator/campaign',
+  'overload/mechanisms',
+  'sim/mutations',
+].map((name) => `test/${name}.long.test.ts`);
 
 export const SUITES: Readonly<Record<string, Suite>> = {
   short: {
@@ -21,7 +48,8 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     isolate: false,
   },
   unit: { include: [folder('unit')], exclude: NOT_SHORT, env: { TEST_SWEEPS: 'sampled' }, isolate: false },
-  long: { include: ['long', 'sweep'].map(suffix) },
+  long: { include: ['long', 'sweep'].map(suffix), exclude: EXTENDED },
+  extended: { include: EXTENDED },
   // Its bursts need the whole machine, so it runs alone, after the others.
   production: { include: [folder('production')], sequence: { groupOrder: 1 } },
   'control-plane': { include: [suffix('plane')] },
@@ -34,7 +62,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
 /** What `npm test` and `npm run test:long` run. */
 const GROUPS: Readonly<Record<string, string[]>> = { short: ['short', 'unit'], long: ['long', 'production'] };
 /** The suites whose files need no script to set them up. */
-const PLAIN = [...Object.values(GROUPS).flat(), 'control-plane'];
+const PLAIN = [...Object.values(GROUPS).flat(), 'extended', 'control-plane'];
 
 /** The suites that run for a value of TEST_SUITE. A path on the command line selects files from all plain suites. */
 export function chosenSuites(name: string, hasPaths: boolean): string[] {

@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [checks, bench, short, long, package, containers, kind]
+        part: [checks, bench, short, long, extended, package, containers, kind]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:

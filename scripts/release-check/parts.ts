@@ -63,6 +63,13 @@ export const PARTS: readonly Part[] = [
     missing: etcd,
   },
   {
+    name: 'extended',
+    summary: 'The extended suite, in the same way',
+    script: ['test:extended'],
+    env: { ...FULL, QUORATE_KILL_EVERY_STEP: '1' },
+    missing: etcd,
+  },
+  {
     name: 'etcd-3.5',
     summary: "The API tests' expectations, and adopt and revert, on Debian's etcd 3.5",
     script: ['test', 'test/conformance', 'test/integration/kubeadm'],

@@ -9,7 +9,7 @@ import { MemoryFaults } from './memory/round.ts';
 /** Set by the release check. */
 const ROUNDS = Number(process.env['MEMORY_ROUNDS'] ?? 0);
 
-/** CI runs every third of the fixed rounds. */
+/** Every third of the fixed rounds, or all at full length. */
 function fixed<T>(rounds: readonly T[]): T[] {
   return ROUNDS > 0 ? [] : rounds.filter((_, at) => IS_FULL_LENGTH || at % 3 === 0);
 }

@@ -1,4 +1,4 @@
-/** A few runs of the simulator for `npm test`. The long suite has the batches, the regressions and all planted bugs. */
+/** A few runs of the simulator for `npm test`. The long and extended suites have the batches, regressions and planted bugs. */
 import { expect, test } from 'vitest';
 import { planOf } from './found-by.ts';
 import { MUTATIONS } from './mutations.ts';

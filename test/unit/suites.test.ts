@@ -31,9 +31,13 @@ test('every test file runs in CI or in the release check', () => {
   expect(omittedBy([...IN_CI, ...IN_RELEASE_CHECK])).toEqual([]);
 });
 
-test('CI leaves only control planes, Kind and systemd to the release check', () => {
+test('the parts of CI leave only control planes, Kind and systemd to the release check', () => {
   const groups = omittedBy(IN_CI).map((file) => /\.plane\.|^test\/(kind|systemd)\//.exec(file)?.[0] ?? file);
   expect(new Set(groups)).toEqual(new Set(['.plane.', 'test/kind/', 'test/systemd/']));
+});
+
+test('each entry of the extended suite names a file', () => {
+  expect(SUITES['extended']!.include.filter((pattern) => globSync(pattern, { cwd }).length === 0)).toEqual([]);
 });
 
 test('only sweeps take samples, because the long suite completes no other file', () => {
@@ -50,6 +54,6 @@ test('no file that shares its process mocks a module, which an earlier file may 
 });
 
 test('the hosted workflow runs every part of CI', () => {
-  const parts = /^PARTS=\((.+)\)$/m.exec(read('.ci/run'))![1]!.split(' ');
+  const parts = Array.from(read('.ci/run').matchAll(/^part_(\w+)\(\)/gm), ([, name]) => name);
   expect(read('.github/workflows/ci.yaml')).toContain(`part: [${parts.join(', ')}]`);
 });
