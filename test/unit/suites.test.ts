@@ -27,8 +27,8 @@ function omittedBy(names: readonly string[]): string[] {
 const IN_CI = Array.from(read('.ci/run').matchAll(/^ *step .* npm (?:run -s )?([\w:]+)$/gm), ([, name]) => name!);
 const IN_RELEASE_CHECK = PARTS.flatMap(({ script }) => (script.length === 1 ? script : []));
 
-test('every test file runs in CI or in the release check', () => {
-  expect(omittedBy([...IN_CI, ...IN_RELEASE_CHECK])).toEqual([]);
+test('every test file runs in the release check', () => {
+  expect(omittedBy(IN_RELEASE_CHECK)).toEqual([]);
 });
 
 test('the parts of CI leave only control planes, Kind and systemd to the release check', () => {
