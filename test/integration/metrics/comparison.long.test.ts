@@ -112,11 +112,11 @@ describe.skipIf(lacks(ETCD))("metrics compared with etcd's", () => {
       .sort((a, b) => (a.name < b.name ? -1 : 1));
     const found = { version, metrics };
     if (process.env['UPDATE_ETCD_METRICS'] !== undefined) writeFileSync(LIST, `${JSON.stringify(found, null, 2)}\n`);
-    if (version !== etcdMetrics().version) {
+    if (!etcdMetrics().version.startsWith(`${etcdSeries()}.`)) {
       const reason = `the list is of etcd ${etcdMetrics().version}, and this is ${version}`;
       context.skip(reason);
     }
-    expect(etcdMetrics()).toEqual(found);
+    expect(etcdMetrics().metrics).toEqual(metrics);
   });
 });
 
