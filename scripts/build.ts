@@ -139,11 +139,16 @@ function keepCode(): void {
   const script = join(import.meta.dirname, 'build', 'keep-code.ts');
   const command = [script, outfile, program];
   // The cache holds hashes of strings, which depend on the seed. V8 computes them again when it loads the cache.
-  const args = values.reproducible === true ? ['--random-seed=1', ...command, 'load-only'] : command;
-  const { status } = spawnSync(process.execPath, [...nodeOptions, ...args], {
-    stdio: ['ignore', 'ignore', 'inherit'],
-    env: { ...process.env, ...nodeEnvironment },
+  // It also marks the functions that a background thread is compiling, which --predictable prevents.
+  const isReproducible = values.reproducible === true;
+  const args = isReproducible ? ['--random-seed=1', '--predictable', ...command, 'load-only'] : command;
+  // The IDs in the cache count the modules that Node has loaded. Those depend on variables and on the type of stderr.
+  const { TMPDIR, LD_LIBRARY_PATH } = process.env;
+  const { status, stderr } = spawnSync(process.execPath, [...nodeOptions, ...args], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+    env: { ...(isReproducible ? { TMPDIR, LD_LIBRARY_PATH } : process.env), ...nodeEnvironment },
   });
+  process.stderr.write(stderr);
   if (status !== 0) throw new Error(`the bundle does not serve: ${script} ended with status ${status}`);
 }
 

@@ -65,7 +65,7 @@ describe('the release archive', { timeout: TIMEOUT_MS }, () => {
   });
 
   test.skipIf(lacks(FULL_LENGTH))(
-    'is the same when built later, in another folder and with another umask; a Node with a wrong hash is refused',
+    'is the same when built later, with another folder, umask, environment and stderr; a Node with a wrong hash is refused',
     async () => {
       const cwd = mkdtempSync(join(REPO, '.cache/rebuild-'));
       onTestFinished(() => rmSync(cwd, { recursive: true }));
@@ -76,7 +76,7 @@ describe('the release archive', { timeout: TIMEOUT_MS }, () => {
           'sh',
           [
             '-c',
-            'umask 077; npm_config_fetch_retries=0 exec "$0" scripts/release.ts "$1"',
+            'umask 077; FORCE_COLOR=0 npm_config_fetch_retries=0 "$0" scripts/release.ts "$1" 2>log || { cat log >&2; exit 1; }',
             process.execPath,
             process.arch,
           ],
