@@ -15,18 +15,22 @@ import { LARGE_TLS_WRITE_CHUNK_BYTES, SMALL_WRITE_CHUNK_BYTES, WRITE_CHUNK_BYTES
 
 const CHUNK_BYTES = 64 * 1024;
 /**
+ * A flush grows through these sizes. Every connection may hold a buffer at once, and a blocked socket holds one per
+ * write, so a buffer must not be much larger than its content.
+ */
+const GROWING_CHUNK_BYTES = [512, 4096, FRAME_BYTES_MAX + 1024, 2 * FRAME_BYTES_MAX + 1024, CHUNK_BYTES];
+/**
  * Buffer sizes for large responses: one write chunk plus the frame that overflows it. Over TLS, Node encrypts a single
  * buffer in place, but first copies multiple buffers into one.
  */
 const MEDIUM_CHUNK_BYTES = WRITE_CHUNK_BYTES + 2 * FRAME_BYTES_MAX;
 const LARGE_CHUNK_BYTES = LARGE_TLS_WRITE_CHUNK_BYTES + 2 * FRAME_BYTES_MAX;
-/** Limit per buffer size on the pool that all connections share. */
+/** Limits per buffer size on the pool that all connections share. */
 const SPARE_BYTES_MAX = 2 * 1024 ** 2;
-const spareChunks = new Map<number, Buffer[]>([
-  [CHUNK_BYTES, []],
-  [MEDIUM_CHUNK_BYTES, []],
-  [LARGE_CHUNK_BYTES, []],
-]);
+const SPARE_CHUNKS_MAX = 32;
+const spareChunks = new Map<number, Buffer[]>(
+  [...GROWING_CHUNK_BYTES, MEDIUM_CHUNK_BYTES, LARGE_CHUNK_BYTES].map((bytes) => [bytes, []]),
+);
 /** More buffers and blocks than a blocked socket can accumulate (see SocketCapacity). */
 const IN_FLIGHT_MAX = 16;
 /** Below this size, copying is faster than adding a segment to the socket write. */
@@ -46,8 +50,8 @@ export class FrameWriter {
   #chunk: Buffer | undefined;
   #from = 0;
   #at = 0;
-  /** Size of the next buffers allocated for this flush. */
-  #chunkBytes = CHUNK_BYTES;
+  /** The least size of the next buffers of this flush. */
+  #chunkBytes = 0;
   /** Memory used by this flush: its buffers, the segments to free afterwards, and the blocks written in place. */
   #chunks: Buffer[] = [];
   #segmentsToFree: Uint8Array[] = [];
@@ -229,7 +233,7 @@ export class FrameWriter {
     this.#blocks = [];
     this.#writeChunkBytes = 0;
     this.#chunk = undefined;
-    this.#chunkBytes = CHUNK_BYTES;
+    this.#chunkBytes = 0;
     this.#from = 0;
     this.#at = 0;
   }
@@ -281,13 +285,20 @@ export class FrameWriter {
       this.#at = at + bytes;
       return at;
     }
-    this.#endPart();
-    const size = Math.max(bytes, this.#chunkBytes);
-    this.#chunk = spareChunks.get(size)?.pop() ?? Buffer.allocUnsafeSlow(size);
-    this.#chunks.push(this.#chunk);
+    const wantedBytes = Math.min(this.#at + bytes, CHUNK_BYTES);
+    const grownBytes = GROWING_CHUNK_BYTES.find((each) => each >= wantedBytes) ?? CHUNK_BYTES;
+    const size = Math.max(bytes, this.#chunkBytes, grownBytes);
+    const next = spareChunks.get(size)?.pop() ?? Buffer.allocUnsafeSlow(size);
+    // A small buffer that no part refers to moves into the next one, so that the output stays in one piece.
+    const moves = chunk !== undefined && chunk.length < CHUNK_BYTES && this.#from === 0 && this.#at + bytes <= size;
+    const at = moves ? chunk.copy(next, 0, 0, this.#at) : 0;
+    if (moves) release(this.#chunks.pop() as Buffer);
+    else this.#endPart();
+    this.#chunk = next;
+    this.#chunks.push(next);
     this.#from = 0;
-    this.#at = bytes;
-    return 0;
+    this.#at = at + bytes;
+    return at;
   }
 }
 
@@ -298,7 +309,8 @@ export class FrameWriter {
 function release(chunk: Buffer): void {
   poison(chunk);
   const spare = spareChunks.get(chunk.length);
-  if (spare !== undefined && spare.length * chunk.length < SPARE_BYTES_MAX) spare.push(chunk);
+  if (spare !== undefined && spare.length < Math.min(SPARE_CHUNKS_MAX, SPARE_BYTES_MAX / chunk.length))
+    spare.push(chunk);
   else (chunk.buffer as ArrayBuffer).transfer(0);
 }
 

@@ -71,6 +71,16 @@ test('a buffer is not reused while the socket still holds it', () => {
   for (const buffer of socket.buffers) expect(buffer.byteLength).toBeGreaterThan(0);
 });
 
+test.each([10, 3000, 16_000])('a write of %d bytes holds little more memory than that', (bytes) => {
+  const socket = new LateSocket();
+  const writer = new FrameWriter();
+  writer.windowUpdate(0, 1);
+  expect(writer.target.length).toBeLessThanOrEqual(512);
+  writer.message(1, 0, new Uint8Array(bytes), undefined);
+  writer.flushTo(socket as unknown as Socket);
+  expect(Array.from(socket.buffers, ({ byteLength }) => byteLength < bytes + 2048)).toEqual([true]);
+});
+
 /** Reads its input only when the client reads, as the kernel does. */
 class SlowSocket extends LateSocket {
   readonly #waiting: Uint8Array[] = [];
@@ -96,6 +106,33 @@ class SlowSocket extends LateSocket {
     return Buffer.concat(payloads);
   }
 }
+
+test('frames of any size stay intact while their buffers grow and pass between connections', () => {
+  const source = Buffer.from(new Uint8Array(20_000).map((_, at) => at % 251));
+  for (let seed = 1; seed <= 50; seed++) {
+    const random = new SeededRandom(seed);
+    const clients = [true, true, false, false].map((zeroCopy) => ({
+      writer: new FrameWriter({ zeroCopy }),
+      socket: new SlowSocket(),
+      sent: [] as Buffer[],
+    }));
+    for (let step = 0; step < 400; step++) {
+      const { writer, socket, sent } = clients[random.below(clients.length)]!;
+      const payload = source.subarray(step, step + random.below(4 ** (3 + random.below(5))));
+      if (random.below(40) === 0) writer.prepareFor(random.below(600_000));
+      writer.beginData(1, 0, payload.length);
+      writer.writeOwned(payload);
+      sent.push(payload);
+      if (random.below(seed) === 0) writer.flushTo(socket as unknown as Socket);
+      if (random.below(8) === 0) socket.read();
+    }
+    for (const { writer, socket, sent } of clients) {
+      writer.flushTo(socket as unknown as Socket);
+      socket.read();
+      expect(socket.payload().equals(Buffer.concat(sent)), `seed ${seed}`).toBe(true);
+    }
+  }
+});
 
 test('a shared response reaches clients of any speed intact, and is freed after the last one', () => {
   for (let seed = 1; seed <= 50; seed++) {
