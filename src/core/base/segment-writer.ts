@@ -4,6 +4,8 @@ import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from './wire.ts';
 /** The first segment is small, because most responses are. */
 const FIRST_SEGMENT_BYTES = 4096;
 const SEGMENT_BYTES = 64 * 1024;
+/** Space behind a longer field, so that a key between two such values does not take a whole segment. */
+const TAIL_BYTES = 1024;
 /** A nested message up to this size is copied. A larger one's segments are referenced instead. */
 const COPIED_BYTES_MAX = 4096;
 
@@ -67,7 +69,7 @@ export class SegmentWriter {
   #reserve(bytes: number): void {
     if (this.#used + bytes <= this.#segment.length) return;
     this.#endSegment();
-    this.#segment = new Uint8Array(Math.max(SEGMENT_BYTES, bytes));
+    this.#segment = new Uint8Array(Math.max(SEGMENT_BYTES, bytes + TAIL_BYTES));
   }
 
   #endSegment(): void {

@@ -77,3 +77,9 @@ test('a pool keeps at most its limit of blocks, and drops those that stay unused
   });
   expect(sizes).toEqual([4, 1, 1, 0]);
 });
+
+test('short fields between long ones take no segments of their own', () => {
+  const writer = new SegmentWriter();
+  for (let i = 0; i < 50; i++) for (const end of [200, 100_000]) writer.field(TAG, BYTES, 0, end);
+  expect(writer.heldBytes).toBeLessThan(50 * 105_000);
+});
