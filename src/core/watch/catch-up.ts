@@ -19,6 +19,8 @@ const ROUND_REFERENCES_MAX = 50_000;
 const ROUND_WITH_PREV_BYTES_MAX = 2 * ROUND_BYTES_MAX;
 /** Checking this many watchers counts as one unit of work. */
 const WATCHERS_SEEN_PER_UNIT = 64;
+/** Reading this many bytes is one unit. Otherwise one slice could copy hundreds of large values that it never sends. */
+const READ_BYTES_PER_UNIT = 4 * UNIT_BYTES;
 
 interface Match {
   readonly event: SharedEvent;
@@ -145,7 +147,7 @@ export class CatchUp {
       this.#large = new LargeRound(this.#largeDeps, this.#rounds, from);
       return 1 + this.#largeDeps.eventsPerStep;
     }
-    const { matches, to } = this.#match(chunk, from, currentRev);
+    const { matches, to, bytes } = this.#match(chunk, from, currentRev);
     const lastHeaderRev = to > currentRev ? currentRev : undefined;
     const groups: RangeGroup[] = [];
     for (const { event, groups: matching } of matches) {
@@ -166,7 +168,7 @@ export class CatchUp {
     watchers.sort(byPosition);
     const compactRevMax = Math.max(this.#history.compactRev, from - 1);
     this.#round = { number: this.#rounds, to, compactRevMax, watchers, at: 0, groups };
-    return 1 + (chunk.units ?? chunk.events.length) + Math.floor(unsynced.size / WATCHERS_SEEN_PER_UNIT);
+    return 1 + unitsOf(chunk, bytes) + Math.floor(unsynced.size / WATCHERS_SEEN_PER_UNIT);
   }
 
   /**
@@ -200,8 +202,11 @@ export class CatchUp {
     return revisions;
   }
 
-  /** Matches events to groups. `to` is the first revision not covered; it is lowered if the round is too large. */
-  #match(chunk: HistoryChunk, from: number, currentRev: number): { matches: Match[]; to: number } {
+  /**
+   * Matches events to groups. `to` is the first revision not covered; it is lowered if the round is too large. `bytes`
+   * is the size of the events that need their previous values.
+   */
+  #match(chunk: HistoryChunk, from: number, currentRev: number): { matches: Match[]; to: number; bytes: number } {
     const matches: Match[] = [];
     const to = Math.min(chunk.nextRev, currentRev + 1);
     let references = 0;
@@ -214,7 +219,7 @@ export class CatchUp {
       assert(main >= last && main < chunk.nextRev, 'history out of order', { main, last, nextRev: chunk.nextRev });
       if (main >= to) break;
       const isFull = references >= ROUND_REFERENCES_MAX || bytes >= ROUND_WITH_PREV_BYTES_MAX;
-      if (main > last && isFull) return { matches, to: main };
+      if (main > last && isFull) return { matches, to: main, bytes };
       last = main;
       const groups: RangeGroup[] = [];
       this.#registry.unsyncedIndex.match(event.key, groups);
@@ -225,7 +230,7 @@ export class CatchUp {
       if (groups.some((group) => (prevFrom.get(group) ?? Infinity) <= main)) bytes += shared.field(true).length;
       matches.push({ event: shared, groups });
     }
-    return { matches, to };
+    return { matches, to, bytes };
   }
 
   /** Delivers the batch to the round's watchers until the units are used up. Returns the units used. */
@@ -276,6 +281,13 @@ export class CatchUp {
     }
     return start;
   }
+}
+
+function unitsOf({ events, fieldOf, units }: HistoryChunk, withPrevBytes: number): number {
+  if (units !== undefined) return units;
+  // A batch that is already encoded comes from another thread.
+  const readBytes = fieldOf === undefined ? events.reduce((sum, { kv }) => sum + kv.length, 0) : 0;
+  return Math.max(events.length, Math.floor(Math.max(readBytes, withPrevBytes) / READ_BYTES_PER_UNIT));
 }
 
 function byPosition(a: Watcher, b: Watcher): number {

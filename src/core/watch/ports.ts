@@ -13,7 +13,7 @@ export interface HistoryChunk {
   readonly nextRev: number;
   /** The WatchResponse field of the event at this index, if it is already encoded. */
   readonly fieldOf?: ((event: number, withPrev: boolean) => Encoded | undefined) | undefined;
-  /** The work units that reading took. Default: one per event. */
+  /** The work units that reading took. Default: one per event, or more for large values. */
   readonly units?: number | undefined;
 }
 

@@ -93,6 +93,19 @@ async function warmWriters({ connect, record }: LoadContext): Promise<void> {
   await Promise.all(connections.map((connection) => connection.call(PUT, request).then(record)));
 }
 
+/** A watch of a quiet prefix resumes at an old revision. The history since then has only large values of other keys. */
+async function resumedWatch(context: LoadContext): Promise<void> {
+  const connection = context.connect();
+  await insist(context, () => connection.call(PUT, putOf('quiet/key', 100)));
+  const onMessage = (message: Buffer): string | undefined => {
+    const { events, canceled, cancelReason } = decodeWatchResponse(message);
+    if (canceled) return cancelReason;
+    return events.length > 0 ? OK : undefined;
+  };
+  const options = { isOpen: true, deadlineMs: RECOVERY_MS, onMessage };
+  context.record(await connection.call(WATCH, watchOf('quiet/', 1), options));
+}
+
 export const PROGRAMS = {
   'huge-list': hugeList,
   'gateway-list': gatewayList,
@@ -100,11 +113,13 @@ export const PROGRAMS = {
   'many-connections': manyConnections,
   'write-burst': writeBurst,
   'warm-writers': warmWriters,
+  'resumed-watch': resumedWatch,
 } satisfies Record<string, Load>;
 
 /** The keys that a load needs beyond those of every round. */
 export function keysOf(load: string, memoryMib: number): Keys[] {
   if (load === 'huge-list') return [['secrets/', scaled(1400, memoryMib), 100_000]];
+  if (load === 'resumed-watch') return [['busy/', scaled(600, memoryMib), 1e6]];
   if (load === 'gateway-list') return [['routes/', scaled(50_000, memoryMib), 800]];
   return load === 'distant-reader' ? [['mirrored/', scaled(1000, memoryMib), 80_000]] : [];
 }

@@ -20,3 +20,20 @@ it('a catch-up over large deletes loads few previous values while the client doe
   const events = watcher.sink.take().flatMap((response) => response.events);
   expect(events.filter((event) => event.length > 1 << 20)).toHaveLength(keys.length);
 });
+
+const NO_DELETE = 1;
+
+it.each([
+  ['values of other keys', { k: 'quiet', startRevision: 1 }],
+  ['previous values of filtered events', { k: 'k', end: 'l', startRevision: 34, prevKv: true, filters: [NO_DELETE] }],
+])('a short slice reads one batch of large %s, although it sends nothing', (_, request) => {
+  const world = new World();
+  const keys = Array.from({ length: 32 }, (_, i) => `k${i}`);
+  for (const key of keys) world.put(key, 'x'.repeat(1 << 20));
+  for (const key of keys) world.del(key);
+
+  world.open().create(request);
+  expect([world.hub.catchUp(256), world.history.reads]).toEqual([true, 1]);
+  world.settle();
+  expect(world.hub.behind).toBe(false);
+});
