@@ -144,10 +144,11 @@ function keepCode(): void {
   const args = isReproducible ? ['--random-seed=1', '--predictable', ...command, 'load-only'] : command;
   // The IDs in the cache count the modules that Node has loaded. Those depend on variables and on the type of stderr.
   const { TMPDIR, LD_LIBRARY_PATH } = process.env;
-  const { status, stderr } = spawnSync(process.execPath, [...nodeOptions, ...args], {
+  const { status, stderr, error } = spawnSync(process.execPath, [...nodeOptions, ...args], {
     stdio: ['ignore', 'ignore', 'pipe'],
     env: { ...(isReproducible ? { TMPDIR, LD_LIBRARY_PATH } : process.env), ...nodeEnvironment },
   });
+  if (error !== undefined) throw error;
   process.stderr.write(stderr);
   if (status !== 0) throw new Error(`the bundle does not serve: ${script} ended with status ${status}`);
 }
