@@ -1,12 +1,13 @@
 import { assert } from '../base/assert.ts';
+import type { MvccEvent } from '../mvcc/event.ts';
 import type { FanOut } from './fan-out.ts';
 import { LargeRound, type LargeRoundDeps } from './large-round.ts';
 import { Matched } from './matched.ts';
 import type { MissedHistory } from './missed-history.ts';
-import { type HistoryChunk, UNIT_BYTES, type WatchHistory } from './ports.ts';
+import { type HistoryChunk, READ_BYTES_PER_UNIT, UNIT_BYTES, type WatchHistory } from './ports.ts';
 import type { WatchResponseEncoder } from './watch-response-encoder.ts';
 import { SharedEvent } from './shared-event.ts';
-import { PREV_KV } from './variant.ts';
+import { isFiltered, PREV_KV } from './variant.ts';
 import type { WatcherRegistry } from './watcher-registry.ts';
 import type { RangeGroup, Watcher } from './watcher.ts';
 
@@ -19,8 +20,6 @@ const ROUND_REFERENCES_MAX = 50_000;
 const ROUND_WITH_PREV_BYTES_MAX = 2 * ROUND_BYTES_MAX;
 /** Checking this many watchers counts as one unit of work. */
 const WATCHERS_SEEN_PER_UNIT = 64;
-/** Reading this many bytes is one unit. Otherwise one slice could copy hundreds of large values that it never sends. */
-const READ_BYTES_PER_UNIT = 4 * UNIT_BYTES;
 
 interface Match {
   readonly event: SharedEvent;
@@ -192,11 +191,11 @@ export class CatchUp {
     return false;
   }
 
-  /** For a round that starts at `from`: the first revision at which each group needs previous values. */
-  #prevWantedFrom(from: number): Map<RangeGroup, number> {
+  /** For a round that starts at `from`: the first revision at which each group needs previous values of such events. */
+  #prevWantedFrom(from: number, event: MvccEvent): Map<RangeGroup, number> {
     const revisions = new Map<RangeGroup, number>();
     for (const { variant, group, nextRev } of this.#registry.unsynced) {
-      if ((variant & PREV_KV) === 0 || group === undefined || nextRev < from) continue;
+      if ((variant & PREV_KV) === 0 || group === undefined || nextRev < from || isFiltered(event, variant)) continue;
       revisions.set(group, Math.min(nextRev, revisions.get(group) ?? Infinity));
     }
     return revisions;
@@ -213,7 +212,7 @@ export class CatchUp {
     let bytes = 0;
     let last = from;
     const { fieldOf } = chunk;
-    const prevFrom = this.#prevWantedFrom(from);
+    const prevFromByType: Map<RangeGroup, number>[] = [];
     for (const [i, event] of chunk.events.entries()) {
       const { main } = event;
       assert(main >= last && main < chunk.nextRev, 'history out of order', { main, last, nextRev: chunk.nextRev });
@@ -227,6 +226,7 @@ export class CatchUp {
       references += groups.length;
       const shared = new SharedEvent(event, this.#history);
       if (fieldOf !== undefined) shared.setFields(fieldOf(i, false), fieldOf(i, true));
+      const prevFrom = (prevFromByType[event.type] ??= this.#prevWantedFrom(from, event));
       if (groups.some((group) => (prevFrom.get(group) ?? Infinity) <= main)) bytes += shared.field(true).length;
       matches.push({ event: shared, groups });
     }

@@ -4,7 +4,7 @@
  */
 import type { MvccEvent } from '../mvcc/event.ts';
 import { EventsBody, type Fragment } from './events-body.ts';
-import type { WatchHistory } from './ports.ts';
+import { READ_BYTES_PER_UNIT, type WatchHistory } from './ports.ts';
 import type { WatchResponseEncoder } from './watch-response-encoder.ts';
 import type { WatcherRegistry } from './watcher-registry.ts';
 import { isFiltered, PREV_KV } from './variant.ts';
@@ -12,6 +12,8 @@ import type { RangeGroup, Watcher } from './watcher.ts';
 
 /** An event that needs a prev_kv lookup costs as much as this many events without one. */
 const UNITS_PER_PREV = 4;
+/** Each previous value is garbage once it is encoded, and garbage is checked only between slices. */
+const STEP_BYTES_MAX = 4 << 20;
 
 export interface LargeRoundDeps {
   readonly history: WatchHistory;
@@ -76,12 +78,17 @@ export class LargeRound {
   #read(fromSub: number): number {
     const { history, eventsPerStep } = this.#deps;
     const { events, nextSub } = history.readPart(this.#revision, fromSub, eventsPerStep);
-    for (const event of events) this.#match(event);
-    this.#nextSub = nextSub;
-    return 1 + events.length * (this.#wantsPrev ? UNITS_PER_PREV : 1);
+    let bytes = 0;
+    let at = 0;
+    while (at < events.length && bytes < STEP_BYTES_MAX) bytes += this.#match(events[at++] as MvccEvent);
+    this.#nextSub = events[at]?.sub ?? nextSub;
+    return (
+      1 + Math.max(events.length * (this.#wantsPrev ? UNITS_PER_PREV : 1), Math.floor(bytes / READ_BYTES_PER_UNIT))
+    );
   }
 
-  #match(event: MvccEvent): void {
+  /** Returns the size of the previous value, if it was read. */
+  #match(event: MvccEvent): number {
     const found = this.#found;
     this.#deps.registry.unsyncedIndex.match(event.key, found);
     /** Looked up once for all. */
@@ -100,6 +107,7 @@ export class LargeRound {
     }
     found.length = 0;
     if (this.#bytes > this.#deps.roundBytesMax() && this.#bodies.size > 1) this.#deferLastGroup();
+    return prev?.kv?.length ?? 0;
   }
 
   /** Defers the group that was added last to a later round. */

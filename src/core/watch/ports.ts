@@ -5,6 +5,8 @@ import type { Encoded } from './segments.ts';
 
 /** Encoding this many bytes is one unit of work, like reading one event or sending one response. */
 export const UNIT_BYTES = 1024;
+/** So is reading this many. Otherwise one slice could copy hundreds of large values. */
+export const READ_BYTES_PER_UNIT = 4096;
 
 export interface HistoryChunk {
   /** All events from `fromRev` up to but without `nextRev`, in order of (main, sub). Those that no watcher needs may be missing. */

@@ -204,9 +204,8 @@ export class WatchHub {
   }
 
   /**
-   * Serves unsynced watchers from history for about `unitsMax` units (an event read, a response sent, or 1 KiB
-   * written). Returns whether there is more to do now. Must not be called during an apply: the store must be at the
-   * last notified revision.
+   * Serves unsynced watchers from history for about `unitsMax` units (see UNIT_BYTES). Returns whether there is more
+   * to do now. Must not be called during an apply: the store must be at the last notified revision.
    */
   catchUp(unitsMax: number): boolean {
     this.#run(() => this.#catchUp.slice(unitsMax, this.#currentRev), false);

@@ -49,7 +49,7 @@ function draw({ number, random }: Round): { names: string[]; limitsMib: number[]
   }
   const conditions = [...some(['tls'], 2), ...resize];
   if (number % 10 === 8) return { names: [crowd(), ...conditions], limitsMib: [1024, 2048], sizes: [1, 1, 3] };
-  // The programs take turns, so that twenty rounds have them all.
+  // The programs take turns, so that thirty rounds have them all.
   const programs = Object.keys(PROGRAMS);
   const turn = 3 * Math.floor(number / 10) + (number % 10) / 2 - 1;
   const names = [programs[turn % programs.length] as string, ...conditions];
