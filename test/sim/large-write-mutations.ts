@@ -103,7 +103,7 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
     edits: [
       {
         file: 'src/core/watch/large-round.ts',
-        before: 'this.#nextSub = nextSub;',
+        before: 'this.#nextSub = events[at]?.sub ?? nextSub;',
         after: 'this.#nextSub = undefined;',
       },
     ],
