@@ -1,6 +1,8 @@
 /** A few runs of the simulator for `npm test`. The long and extended suites have the batches, regressions and planted bugs. */
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { planOf } from './found-by.ts';
+import { ALL_MUTATIONS } from './mutant-runner.ts';
 import { MUTATIONS } from './mutations.ts';
 import { runPlan } from './run.ts';
 
@@ -23,4 +25,12 @@ test('a plan gives the same trace again, and another one under another schedule'
 test('the simulator detects a planted bug', async () => {
   const mutation = MUTATIONS.find(({ name }) => name === 'term and vote are not stored');
   expect((await runPlan(planOf(3), { mutation })).violation).toBeDefined();
+});
+
+test('the source still has the text that each planted bug replaces', () => {
+  const edits = ALL_MUTATIONS.flatMap((mutation) => ('edits' in mutation ? mutation.edits : []));
+  const stale = edits.filter(
+    ({ file, before }) => !readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8').includes(before),
+  );
+  expect(stale).toEqual([]);
 });
