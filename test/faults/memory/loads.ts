@@ -22,7 +22,7 @@ import {
   WATCH,
   watchOf,
 } from './calls.ts';
-import { frame, OK, type Pace, TIMED_OUT } from './clients.ts';
+import { frame, OK, type Pace } from './clients.ts';
 import { RECOVERY_MS } from './cluster.ts';
 
 /** Every round has these keys. */
@@ -42,17 +42,15 @@ function watched(context: LoadContext, prefix: string, watchers: number, pace: P
 
 /**
  * Deletes many large keys, one per call. One watcher gets the previous values at once, and another from the history.
- * A watcher that still receives events at its deadline is slow, which the controls judge. A silent one has lost events.
+ * The load ends only when both have all of them.
  */
 async function cleanup(context: LoadContext): Promise<void> {
   const keys = 256;
   const [writer, watcher] = [context.connect(), context.connect()];
   const watch = async (startRevision: number): Promise<void> => {
     let deleted = 0;
-    let lastEventMs = -Infinity;
     const onMessage = (message: Buffer): string | undefined => {
       const { events, canceled, cancelReason } = decodeWatchResponse(message);
-      if (events.length > 0) lastEventMs = performance.now();
       for (const { type, prevKv } of events.map(decodeEvent))
         if (type === EventType.DELETE && (prevKv?.length ?? 0) > 1e6) deleted++;
       if (canceled) return cancelReason;
@@ -60,8 +58,7 @@ async function cleanup(context: LoadContext): Promise<void> {
     };
     const options = { isOpen: true, deadlineMs: 2 * RECOVERY_MS, onMessage };
     const status = await watcher.call(WATCH, watchOf('releases/', startRevision), options);
-    if (status === TIMED_OUT && performance.now() - lastEventMs < RECOVERY_MS) context.record(status);
-    else if (deleted < keys) throw new Error(`a watcher got ${deleted} of ${keys} deleted values: ${status}`);
+    if (deleted < keys) throw new Error(`a watcher got ${deleted} of ${keys} deleted values: ${status}`);
   };
   const write = async (): Promise<void> => {
     await inTurn(keys, 4, (at) => insist(context, () => writer.call(PUT, putOf(`releases/${at}`, 1e6))));
