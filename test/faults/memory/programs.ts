@@ -24,6 +24,12 @@ import { RECOVERY_MS } from './cluster.ts';
 
 const ETCDCTL_DEADLINE_MS = 5000;
 
+function endAtFirstEvent(message: Buffer): string | undefined {
+  const { events, canceled, cancelReason } = decodeWatchResponse(message);
+  if (canceled) return cancelReason;
+  return events.length > 0 ? OK : undefined;
+}
+
 /** `count` is for 512 MiB. */
 function scaled(count: number, memoryMib: number): number {
   return Math.round((count * Math.min(memoryMib, 1024)) / 512);
@@ -59,10 +65,8 @@ async function manyConnections(context: LoadContext): Promise<void> {
   await inTurn(scaled(2400, memoryMib), 16, () => {
     const created = Promise.withResolvers<void>();
     const onMessage = (message: Buffer): string | undefined => {
-      const { events, canceled, cancelReason } = decodeWatchResponse(message);
       created.resolve();
-      if (canceled) return cancelReason;
-      return events.length > 0 ? OK : undefined;
+      return endAtFirstEvent(message);
     };
     const ended = connect().call(WATCH, watchOf('types/'), { isOpen: true, deadlineMs: RECOVERY_MS, onMessage });
     watches.push(ended.then(record).then(created.resolve));
@@ -97,12 +101,7 @@ async function warmWriters({ connect, record }: LoadContext): Promise<void> {
 async function resumedWatch(context: LoadContext): Promise<void> {
   const connection = context.connect();
   await insist(context, () => connection.call(PUT, putOf('quiet/key', 100)));
-  const onMessage = (message: Buffer): string | undefined => {
-    const { events, canceled, cancelReason } = decodeWatchResponse(message);
-    if (canceled) return cancelReason;
-    return events.length > 0 ? OK : undefined;
-  };
-  const options = { isOpen: true, deadlineMs: RECOVERY_MS, onMessage };
+  const options = { isOpen: true, deadlineMs: RECOVERY_MS, onMessage: endAtFirstEvent };
   context.record(await connection.call(WATCH, watchOf('quiet/', 1), options));
 }
 
