@@ -2,17 +2,19 @@
  * Directories move between the previous release and this version without conversion, also during a rejoin or a repair.
  * QUORATE_PREVIOUS names that release's command. Without it, the release is built from the git history.
  */
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { databasePath } from '../../support/file-damage.ts';
 import { lacks } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { PREVIOUS, releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
+import { PREVIOUS, type Release, releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
-import type { Command } from '../../support/server-process.ts';
+import type { Command, ServerProcess } from '../../support/server-process.ts';
 import { type ClusterMember, TestCluster, Writer } from '../../support/test-cluster.ts';
 import { IS_FULL_LENGTH } from '../../support/test-length.ts';
 import { BackupDestination } from '../backup/backup-destination.ts';
@@ -26,6 +28,10 @@ const given = process.env['QUORATE_PREVIOUS'];
 withBundleForFile();
 
 let writers = 0;
+
+async function commandOf(release: Release): Promise<Command> {
+  return given === undefined ? await releasedQuorate(release) : { kind: 'quorate', file: given, args: [] };
+}
 
 /** Runs `body` under writes. Afterwards all members must have the same data, with every acknowledged write. */
 async function underWrites(cluster: TestCluster, body: (more: () => Promise<void>) => Promise<void>): Promise<void> {
@@ -128,7 +134,7 @@ describe.skipIf(lacksReleases).each(releases)('three members of release %s', (re
 
   // The cluster is a restored one, so that no WAL can rebuild a database.
   beforeAll(async () => {
-    previous = given === undefined ? await releasedQuorate(release) : { kind: 'quorate', file: given, args: [] };
+    previous = await commandOf(release);
     backup = await BackupDestination.make();
     const source = await startQuorate({ flags: [`--backup-to=${backup.url}`, '--backup-interval=100ms'] }, previous);
     const client = new RawClient(source.endpoint);
@@ -184,6 +190,45 @@ describe.skipIf(lacksReleases).each(releases)('three members of release %s', (re
   test('a member that is rolled back while it recovers its WAL completes the recovery', () =>
     expectWalRecovery(cluster, quorateCommand(), previous));
 });
+
+test.skipIf(lacksReleases).each(['unencrypted', 'encrypted'])(
+  "the previous release restores this version's %s backup, with its history and its leases",
+  async (kind) => {
+    const previous = await commandOf(PREVIOUS);
+    const backup = await BackupDestination.make();
+    onTestFinished(() => backup.remove());
+    const [keyFile, dataDir] = [join(backup.dir, 'key'), join(backup.dir, 'restored')];
+    writeFileSync(keyFile, '0123456789abcdef'.repeat(4));
+    const keyFlags = (flag: string): string[] => (kind === 'encrypted' ? [`${flag}=${keyFile}`] : []);
+    const connect = (server: ServerProcess): RawClient => {
+      const client = new RawClient(server.endpoint);
+      onTestFinished(() => server.stop());
+      onTestFinished(() => client.close());
+      return client;
+    };
+
+    const server = await startQuorate();
+    const source = connect(server);
+    const { ID } = await source.leaseGrant({ TTL: 600 });
+    await source.put({ key: 'in the snapshot', value: 'first', lease: ID });
+    await server.kill();
+    await server.restart([`--backup-to=${backup.url}`, '--backup-interval=100ms', ...keyFlags('--backup-key-file')]);
+    await backup.untilHolds(2);
+    await source.put({ key: 'in the log', value: 'x'.repeat(1e6) });
+    await source.put({ key: 'deleted', value: 'second' });
+    await backup.untilHolds((await source.deleteRange({ key: 'deleted' })).header.revision);
+
+    const restore = ['restore', '--exact', `--from=${backup.url}`, `--data-dir=${dataDir}`, ...keyFlags('--key-file')];
+    await promisify(execFile)(previous.file, [...previous.args, ...restore]);
+    const restored = connect(await startQuorate({ dataDir }, previous));
+    for (const revision of [2, 3, 4, 5]) {
+      const all = { key: 'a', range_end: 'z', revision };
+      expect((await restored.range(all)).kvs).toEqual((await source.range(all)).kvs);
+    }
+    const { keys } = await restored.leaseTimeToLive({ ID, keys: true });
+    expect(keys.map((key) => Buffer.from(key).toString())).toEqual(['in the snapshot']);
+  },
+);
 
 test.skipIf(lacks(releaseCommit('0.2.0')))(
   'a member of 0.2.0 that is upgraded while it rejoins after a disk loss completes the rejoin, and no write is lost',
