@@ -21,6 +21,8 @@ export interface Holder {
   readonly connection: unknown;
   /** Measures progress: the total bytes that the client has read or sent, or that are no longer needed. */
   readonly movedBytes: number;
+  /** How often the server has put off the client's input to serve others. */
+  readonly inputDelays?: number;
   visitOwed(visit: OwedVisitor): void;
   /** Releases everything at once. */
   evict(): void;
@@ -41,6 +43,11 @@ export interface WatchedPool {
 
 /** How often the holders' progress is checked. */
 const CHECK_MS = 250;
+/**
+ * What a check adds to a stall while the server delays the holder's input. The client's window update may be queued behind
+ * its requests. It is not 0, so that a client cannot keep its memory by sending requests forever.
+ */
+const DELAYED_CHECK_MS = 10;
 /** How long a stalled holder may keep another client waiting. */
 const WAIT_MS = 2000;
 /** How long a refused client counts as waiting. */
@@ -56,6 +63,7 @@ interface Sample {
   readonly owed: ReadonlyMap<Lane, number>;
   /** The holder has stalled unless its movedBytes reach this by the next check. */
   readonly dueBytes: number;
+  readonly inputDelays: number | undefined;
   /** 0 unless the holder has stalled. */
   readonly stalledMs: number;
   /** How long others have waited during this stall. It counts checks, so a pause of the server is not the holder's. */
@@ -157,9 +165,12 @@ export class Evictor {
     const last = this.#samples.get(holder);
     const isStalled = last !== undefined && holder.movedBytes < last.dueBytes;
     const isBlocking = [...owed.keys()].some((lane) => othersWait(demand, lane, holder));
-    const blockingMs = isStalled ? last.blockingMs + (isBlocking ? CHECK_MS : 0) : 0;
-    const stalledMs = isStalled ? last.stalledMs + CHECK_MS : 0;
-    return { holder, owed, stalledMs, blockingMs, dueBytes: holder.movedBytes + Math.min(owedBytes, MOVED_BYTES_MIN) };
+    const { inputDelays } = holder;
+    const addedMs = inputDelays === last?.inputDelays ? CHECK_MS : DELAYED_CHECK_MS;
+    const blockingMs = isStalled ? last.blockingMs + (isBlocking ? addedMs : 0) : 0;
+    const stalledMs = isStalled ? last.stalledMs + addedMs : 0;
+    const dueBytes = holder.movedBytes + Math.min(owedBytes, MOVED_BYTES_MIN);
+    return { holder, owed, stalledMs, blockingMs, dueBytes, inputDelays };
   }
 
   /** Evicts the largest stalled holders until the rest have STALLED_SHARE of what the lane used. */

@@ -21,12 +21,12 @@ const anotherWaits = (lane: Lane) =>
   lane.enqueue(POOL_BYTES, { connection: 'another', cancelled: false }, (permit) => permit.release());
 
 /** A connection whose calls the test responds to. Only the pool's clock is manual. */
-async function connect(requestBytes = 0) {
+async function connect(requestBytes = 0, onMessage = () => {}) {
   const clock = new ManualClock();
   const refusals = new Refusals();
   const pool = new MemoryPool(clock, POOL_BYTES, refusals);
   const calls: TransportCall[] = [];
-  const receiver = { heldBytes: requestBytes, message() {}, halfClosed() {}, reset() {}, drained() {} };
+  const receiver = { heldBytes: requestBytes, message: onMessage, halfClosed() {}, reset() {}, drained() {} };
   const opener = { maxReceiveBytes: 1 << 20, open: (_: string, call: TransportCall) => (calls.push(call), receiver) };
   const server = await startEchoServer((options) => new H2Transport(options), {
     pool,
@@ -58,6 +58,24 @@ describe('a connection that fills a lane', () => {
     anotherWaits(pool.reads);
     clock.advance(2000);
     expect([pool.usedBytes, evictions()]).toEqual([0, 1]);
+  });
+
+  it('is not evicted while the server works through its requests, which a window update may follow', async () => {
+    let handled = 0;
+    const { clock, pool, calls, client, send, evictions } = await connect(0, () => {
+      // Each request outlasts the parser's time slice, which it checks every 16 frames.
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3);
+      if (++handled % 16 === 0) clock.advance(250);
+    });
+    await send(headers(1), data(1));
+    await send(headers(3));
+    calls[0]?.sendUnary(new BufferList([Buffer.alloc(POOL_BYTES)], true));
+    anotherWaits(pool.reads);
+    client.send(Buffer.concat(Array.from({ length: 255 }, () => data(3, message(Buffer.of(1)), 0))));
+    await waitFor(() => expect(handled === 256 || evictions() > 0).toBe(true), 2);
+    expect(evictions()).toBe(0);
+    clock.advance(2500);
+    expect(evictions()).toBe(1);
   });
 
   it.each([

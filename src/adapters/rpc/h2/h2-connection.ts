@@ -231,6 +231,10 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     return this.peer.connection;
   }
 
+  get inputDelays(): number {
+    return this.#readScheduler.delays;
+  }
+
   visitOwed(visit: OwedVisitor): void {
     visit(this.pool.calls, this.#capacity.bytes + (this.#headerBlock?.bytes ?? 0));
     if (this.#streams.size > 0) for (const stream of this.#streams.all()) stream.visitOwed(visit);

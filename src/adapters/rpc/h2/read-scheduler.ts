@@ -24,6 +24,8 @@ export interface ReadSchedulerDeps {
 export class ReadScheduler {
   /** Start of the current time slice. Used as the arrival time of all frames in it. */
   nowMs: number;
+  /** Number of time slices that have run out with input left. Backpressure does not count. */
+  delays = 0;
   readonly #deps: ReadSchedulerDeps;
   /** Bytes that were received and not parsed yet. The socket is paused meanwhile. */
   #later: Buffer | undefined;
@@ -47,6 +49,7 @@ export class ReadScheduler {
     try {
       const parsed = parser.feed(chunk, isDone);
       if (parsed === chunk.length || isClosed()) return;
+      if (this.#pauses === 0) this.delays++;
       this.#later = chunk.subarray(parsed);
       clock.soon(this.pause());
     } catch (error) {

@@ -15,6 +15,7 @@ function rig() {
     const holder = {
       connection,
       movedBytes: 0,
+      inputDelays: 0,
       owes: true,
       visitOwed: (visit: OwedVisitor): void => visit(lane, holder.owes ? permit.bytes : 0),
       evict: (): void => {
@@ -67,6 +68,21 @@ test.each([250, 1000])('a reader that pauses for %d ms at a time stays, and so d
   wait();
   readFor(hold('reader', 40), 60_000, pauseMs);
   expect(evicted).toEqual([]);
+});
+
+test.each([
+  ['another client waits', 40, 50_250],
+  ['the pool is exhausted', 110, 500],
+])('a client whose input the server keeps delaying is still evicted if %s', (_, mib, expectedMs) => {
+  const { clock, evicted, hold, wait } = rig();
+  const holder = hold('a', mib);
+  wait();
+  let elapsedMs = 0;
+  for (; evicted.length === 0 && elapsedMs < 60_000; elapsedMs += 250) {
+    holder.inputDelays++;
+    clock.advance(250);
+  }
+  expect(elapsedMs).toBe(expectedMs);
 });
 
 test('stalled clients that hold most of a lane are evicted, and a larger one that reads is not', () => {
