@@ -14,6 +14,7 @@ import { DISCONNECTED, GrpcConnection, OK, TIMED_OUT } from './clients.ts';
 import { MIB, RECOVERY_MS } from './cluster.ts';
 import { burdenFollower } from './follower.ts';
 import { type Condition, LOADS, type Plan } from './plan.ts';
+import { withPriority } from './priority.ts';
 import type { Stage } from './stage.ts';
 
 /** The errors that docs/limits.md announces. */
@@ -86,7 +87,7 @@ export class Trial {
     this.#watchMembers();
     const noting = isControl ? undefined : setInterval(() => void this.#noteUse(), NOTE_MS);
     try {
-      await this.#load(leader);
+      await withPriority(note, () => this.#load(leader));
       note([...this.#counts].map(([what, count]) => `${count} ${what}`).join('; ') || 'no call has ended');
       if (!isControl) await this.#checkMembers().catch((error: unknown) => this.#fail(messageOf(error)));
     } finally {
