@@ -21,10 +21,10 @@ const anotherWaits = (lane: Lane) =>
   lane.enqueue(POOL_BYTES, { connection: 'another', cancelled: false }, (permit) => permit.release());
 
 /** A connection whose calls the test responds to. Only the pool's clock is manual. */
-async function connect(requestBytes = 0, onMessage = () => {}) {
+async function connect({ requestBytes = 0, poolBytes = POOL_BYTES, onMessage = () => {} } = {}) {
   const clock = new ManualClock();
   const refusals = new Refusals();
-  const pool = new MemoryPool(clock, POOL_BYTES, refusals);
+  const pool = new MemoryPool(clock, poolBytes, refusals);
   const calls: TransportCall[] = [];
   const receiver = { heldBytes: requestBytes, message: onMessage, halfClosed() {}, reset() {}, drained() {} };
   const opener = { maxReceiveBytes: 1 << 20, open: (_: string, call: TransportCall) => (calls.push(call), receiver) };
@@ -62,11 +62,12 @@ describe('a connection that fills a lane', () => {
 
   it('is not evicted while the server works through its requests, which a window update may follow', async () => {
     let handled = 0;
-    const { clock, pool, calls, client, send, evictions } = await connect(0, () => {
+    const onMessage = (): void => {
       // Each request outlasts the parser's time slice, which it checks every 16 frames.
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3);
       if (++handled % 16 === 0) clock.advance(250);
-    });
+    };
+    const { clock, pool, calls, client, send, evictions } = await connect({ onMessage });
     await send(headers(1), data(1));
     await send(headers(3));
     calls[0]?.sendUnary(new BufferList([Buffer.alloc(POOL_BYTES)], true));
@@ -82,7 +83,7 @@ describe('a connection that fills a lane', () => {
     ['has not ended its request', 0, 1],
     ['waits for the server', F.EndStream, 0],
   ])('and %s is evicted only if that is its own delay', async (_, flags, expected) => {
-    const { clock, pool, send, evictions } = await connect(POOL_BYTES / 2);
+    const { clock, pool, send, evictions } = await connect({ requestBytes: POOL_BYTES / 2 });
     await send(headers(1), data(1, message(Buffer.alloc(2000)), flags));
     pool.evictor.noteRefusal('another');
     clock.advance(60_000);
@@ -274,6 +275,16 @@ describe('a large request', () => {
     await client.sync();
     expect([pool.requests.wantedBytes, pool.usedBytes]).toEqual([0, 0]);
   });
+});
+
+it('a connection gets a reserved grant of write buffers for many medium responses, as for one large response', async () => {
+  const { pool, calls, client, send } = await connect({ poolBytes: 64 * 1024 ** 2 });
+  pool.writeBuffers.resize(6 * 1024 ** 2);
+  const resize = vi.spyOn(pool.writeBuffers, 'resize');
+  for (let id = 1; id < 400; id += 2) await send(headers(id), data(id));
+  for (const call of calls) call.sendUnary(new BufferList([Buffer.alloc(50_000)], true));
+  await client.sync();
+  expect(resize).toHaveBeenCalledWith(7 * 1024 ** 2);
 });
 
 describe('over TLS, where Node keeps a buffer for the largest write', () => {

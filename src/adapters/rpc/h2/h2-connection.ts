@@ -570,7 +570,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   }
 
   #growChunk(): boolean {
-    return this.#capacity.grow(this.#capacity.bytes + this.writer.pendingBytes + this.scheduler.nextBytes);
+    return this.#capacity.grow(this.#capacity.bytes + this.writer.pendingBytes + this.scheduler.estimatedBytes);
   }
 
   /** A small chunk is below the socket's high-water mark, so no 'drain' follows it. */

@@ -40,6 +40,11 @@ export class SendScheduler {
     return this.#ready.peek()?.backlogBytes ?? 0;
   }
 
+  /** Estimates the backlog of all queued streams from that of the next one. */
+  get estimatedBytes(): number {
+    return this.nextBytes * this.#ready.size;
+  }
+
   add(sender: QueuedSender): void {
     if (sender.isScheduled || !sender.canSend()) return;
     sender.isScheduled = true;

@@ -23,9 +23,21 @@ const LARGE_WRITE_CHUNK_BYTES = 1024 * 1024;
  */
 const PROVEN_BYTES = 8 * 1024 * 1024;
 const DELAY_MS = 50;
-/** What a connection's buffers may hold once it writes large chunks. */
-const GRANT_BYTES = 1024 * 1024;
-/** The share of the pool for grants. Half of it is kept for connections with much output. */
+
+interface Grant {
+  /** What the connection's buffers may hold beyond a small chunk. */
+  readonly bytes: number;
+  readonly writeChunkBytes: number;
+}
+
+const NO_GRANT: Grant = { bytes: 0, writeChunkBytes: SMALL_WRITE_CHUNK_BYTES };
+/** For a crowd of readers that outnumbers the full grants. */
+const PARTIAL_GRANT: Grant = { bytes: 128 * 1024, writeChunkBytes: 48 * 1024 };
+const FULL_GRANT: Grant = { bytes: 1024 * 1024, writeChunkBytes: WRITE_CHUNK_BYTES };
+/**
+ * The share of the pool for grants. Any connection gets a full grant from its first half, and a partial one from the next
+ * quarter. Only one with much output gets a full grant beyond the first half.
+ */
 const GRANTS_SHARE = 1 / 8;
 
 export class SocketCapacity {
@@ -33,7 +45,7 @@ export class SocketCapacity {
   readonly #isTls: boolean;
   readonly #pool: MemoryPool;
   readonly #largeBytes: number;
-  #hasGrant = false;
+  #grant = NO_GRANT;
   #bytes = 0;
   #writtenBytes = 0;
   /** Bytes written in full chunks since the last delay. */
@@ -54,25 +66,30 @@ export class SocketCapacity {
   }
 
   get writeChunkBytes(): number {
-    return this.#hasGrant ? WRITE_CHUNK_BYTES : SMALL_WRITE_CHUNK_BYTES;
+    return this.#grant.writeChunkBytes;
   }
 
   /** The largest write chunk that this client may get. */
   get writeChunkBytesMax(): number {
-    return this.#hasGrant && this.#promptBytes >= PROVEN_BYTES ? this.#largeBytes : this.writeChunkBytes;
+    return this.#grant === FULL_GRANT && this.#promptBytes >= PROVEN_BYTES ? this.#largeBytes : this.writeChunkBytes;
   }
 
   /** Asks for a grant if `waitingBytes` exceed a small chunk. Returns whether the chunk has grown. */
   grow(waitingBytes: number): boolean {
-    if (this.#hasGrant || waitingBytes < SMALL_WRITE_CHUNK_BYTES) return false;
+    if (this.#grant === FULL_GRANT || waitingBytes < SMALL_WRITE_CHUNK_BYTES) return false;
     const outputBytes = this.#writtenBytes + waitingBytes;
     if (this.#isTls && outputBytes < TLS_GRANT_BYTES_MIN) return false;
+    return this.#take(FULL_GRANT, outputBytes >= PROVEN_BYTES ? 1 : 1 / 2) || this.#take(PARTIAL_GRANT, 3 / 4);
+  }
+
+  /** Changes to `grant` if all grants then stay within this part of their share. */
+  #take(grant: Grant, part: number): boolean {
     const { sizeBytes, standing, writeBuffers } = this.#pool;
-    const grantedBytes = writeBuffers.bytes + GRANT_BYTES;
-    this.#hasGrant =
-      grantedBytes <= (sizeBytes * GRANTS_SHARE) / (outputBytes >= PROVEN_BYTES ? 1 : 2) && !standing.isFull;
-    if (this.#hasGrant) writeBuffers.resize(grantedBytes);
-    return this.#hasGrant;
+    const grantedBytes = writeBuffers.bytes - this.#grant.bytes + grant.bytes;
+    if (grant === this.#grant || grantedBytes > sizeBytes * GRANTS_SHARE * part || standing.isFull) return false;
+    this.#grant = grant;
+    writeBuffers.resize(grantedBytes);
+    return true;
   }
 
   /** Call when no data can be written. */
@@ -82,8 +99,8 @@ export class SocketCapacity {
 
   close(): void {
     const { writeBuffers } = this.#pool;
-    if (this.#hasGrant) writeBuffers.resize(writeBuffers.bytes - GRANT_BYTES);
-    this.#hasGrant = false;
+    if (this.#grant !== NO_GRANT) writeBuffers.resize(writeBuffers.bytes - this.#grant.bytes);
+    this.#grant = NO_GRANT;
   }
 
   /**

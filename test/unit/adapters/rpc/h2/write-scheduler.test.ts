@@ -93,18 +93,25 @@ describe('SocketCapacity', () => {
     'needs a grant for more than small chunks, and keeps it while idle only over TLS: %s',
     (isTls) => {
       const pool = new MemoryPool(new FakeClock(), 16 * 1024 ** 2);
-      const [first, second] = [0, 1].map(() => new SocketCapacity(new FakeClock(), isTls, pool)) as [
-        SocketCapacity,
-        SocketCapacity,
-      ];
-      expect([first.grow(2e6), second.grow(2e6)]).toEqual([true, false]);
-      expect([first.writeChunkBytes, second.writeChunkBytesMax]).toEqual([WRITE_CHUNK_BYTES, 16 * 1024]);
-      first.idle();
+      const crowd = Array.from({ length: 6 }, () => new SocketCapacity(new FakeClock(), isTls, pool));
+      expect(crowd.map((each) => each.grow(2e6))).toEqual([true, true, true, true, true, false]);
+      expect(crowd.map((each) => each.writeChunkBytesMax / 1024)).toEqual([256, 48, 48, 48, 48, 16]);
+      for (const each of crowd) each.idle();
       expect(pool.usedBytes > 0).toBe(isTls);
-      first.close();
+      for (const each of crowd) each.close();
       expect(pool.usedBytes).toBe(0);
     },
   );
+
+  it('exchanges a partial grant for a full one once it has much output', () => {
+    const pool = new MemoryPool(new FakeClock(), 8 * 1024 ** 2);
+    const capacity = new SocketCapacity(new FakeClock(), true, pool);
+    expect([2e6, 2e6, 9e6].map((bytes) => [capacity.grow(bytes), pool.usedBytes / 1024])).toEqual([
+      [true, 128],
+      [false, 128],
+      [true, 1024],
+    ]);
+  });
 
   it('reports changes in the bytes that a socket buffers beyond one chunk', () => {
     const capacity = new SocketCapacity(new FakeClock(), false, new MemoryPool(new FakeClock()));
