@@ -59,6 +59,8 @@ export interface MemoryFacts {
 }
 
 export interface MemoryPlan {
+  /** As they were at the member's start. */
+  readonly initialFacts: MemoryFacts;
   readonly availableBytes: number;
   /** The sum of the consumers. It exceeds the available memory only if that is too small for a member. */
   readonly totalBytes: number;
@@ -89,24 +91,25 @@ export interface MemoryPlan {
   readonly poolBytes: number;
 }
 
-/** The threads of a member, which stay as they were at its start. */
 type Threads = Pick<MemoryPlan, 'readerThreads' | 'blockPoolBytes' | 'hasStorageThread'>;
 
-export function planMemory({ availableBytes, cpus, readerThreads, hasBackup = false }: MemoryFacts): MemoryPlan {
+export function planMemory(facts: MemoryFacts): MemoryPlan {
+  return divide(facts.availableBytes, planThreads(facts), facts);
+}
+
+/** Changes the plan in place. A member keeps its storage thread, and never has more reader threads than at its start. */
+export function resizePlan(plan: MemoryPlan, availableBytes: number): void {
+  const { initialFacts: facts, hasStorageThread } = plan;
+  const threads = planThreads({ ...facts, availableBytes: Math.min(availableBytes, facts.availableBytes) });
+  Object.assign(plan, divide(availableBytes, { ...threads, hasStorageThread }, facts));
+}
+
+function planThreads({ availableBytes, cpus, readerThreads }: MemoryFacts): Threads {
   const threadsMax = Math.max(0, Math.min(cpus - 1, Math.floor(availableBytes / THREAD_STEP_BYTES) - 1));
   const readers = readerThreads ?? Math.min(threadsMax, READER_THREADS_MAX);
   const hasStorageThread = threadsMax > 0 && readers > 0;
   const blockPoolBytes = readers === 0 ? 0 : share(availableBytes, 1 / 32, 64);
-  return divide(
-    availableBytes,
-    { readerThreads: readers, blockPoolBytes, hasStorageThread },
-    hasBackup ? BACKUP_BYTES : 0,
-  );
-}
-
-/** Changes the plan in place. */
-export function resizePlan(plan: MemoryPlan, availableBytes: number): void {
-  Object.assign(plan, divide(availableBytes, plan, plan.consumers.backup));
+  return { readerThreads: readers, blockPoolBytes, hasStorageThread };
 }
 
 function share(bytes: number, fraction: number, maxMib = Infinity): number {
@@ -116,8 +119,9 @@ function share(bytes: number, fraction: number, maxMib = Infinity): number {
 function divide(
   availableBytes: number,
   { readerThreads, blockPoolBytes, hasStorageThread }: Threads,
-  backup: number,
+  initialFacts: MemoryFacts,
 ): MemoryPlan {
+  const backup = initialFacts.hasBackup === true ? BACKUP_BYTES : 0;
   const threads = readerThreads * READER_THREAD_BYTES + blockPoolBytes + (hasStorageThread ? STORAGE_THREAD_BYTES : 0);
   const fixedBytes = RUNTIME_BYTES + threads + backup;
   const usableShare = 1 - GARBAGE_SHARE - PAGE_CACHE_SHARE - LARGE_WRITE_SHARE;
@@ -143,6 +147,7 @@ function divide(
   // The pool counts a pending write twice, so it holds back clients before this limit does.
   const pendingWritesBytes = share(poolBytes, 1 / 2, 512);
   return {
+    initialFacts,
     availableBytes,
     totalBytes,
     consumers: { ...reserved, 'pending-writes': pendingWritesBytes, clients: poolBytes - pendingWritesBytes },

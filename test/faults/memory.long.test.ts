@@ -44,6 +44,8 @@ const FITTING: readonly (readonly [number, string])[] = [
   [512, 'many-connections,tls,raised-limit'],
   [320, 'warm-writers,lowered-limit'],
   [640, 'many-connections,raised-limit'],
+  [512, 'many-connections,tls,lowered-limit'],
+  [320, 'many-connections,tls,lowered-limit'],
 ];
 
 test.for(fixed(FITTING))(

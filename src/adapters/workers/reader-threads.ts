@@ -40,19 +40,18 @@ import { tidyTimer } from './tidy-timer.ts';
 const HEADROOM_BYTES = 256 * 1024 ** 2;
 
 /** Returns undefined if reader threads are disabled or the machine is too small for them. */
-export function openReaderThreads(
-  backend: StoredBackend,
-  { readerThreads: count, blockPoolBytes }: MemoryPlan,
-  logger: Logger,
-): Readers | undefined {
+export function openReaderThreads(backend: StoredBackend, plan: MemoryPlan, logger: Logger): Readers | undefined {
   const file = backend instanceof Database ? backend.file : undefined;
-  return count > 0 && file instanceof LmdbBackend ? new ReaderThreads(file, count, logger, blockPoolBytes) : undefined;
+  return plan.readerThreads > 0 && file instanceof LmdbBackend ? new ReaderThreads(file, plan, logger) : undefined;
 }
 
 /** Where the pages come from. */
 export interface PagesSource {
   sharePages(): SharedPages | undefined;
 }
+
+/** Both change with the member's memory limit. */
+type ReaderLimits = Pick<MemoryPlan, 'readerThreads' | 'blockPoolBytes'>;
 
 interface Thread {
   readonly worker: WorkerClient<ReaderApi>;
@@ -63,26 +62,28 @@ interface Thread {
 export class ReaderThreads implements Readers {
   readonly keysMin = LONG_RANGE_KEYS;
   readonly #source: PagesSource;
-  readonly #threadsMax: number;
+  readonly #limits: ReaderLimits;
   readonly #logger: LimitedLogger;
+  /** Oldest first. Those beyond the limit get no new work, and end once they are idle. */
   readonly #threads = new Set<Thread>();
   /**
    * Spare buffers are pooled here, not in the workers. V8 runs a full collection of this thread's heap whenever its
    * array buffers grow by about 16 MB from their lowest level, which would otherwise happen for nearly every large
    * response.
    */
-  readonly #pool: BlockPool;
+  readonly #pool = new BlockPool(0);
   readonly #tidyLater = tidyTimer(() => {
     this.#pool.dropUnused();
-    return this.#pool.size > 0;
+    for (const { worker } of [...this.#threads].slice(this.#limits.readerThreads))
+      if (worker.pendingCalls === 0) void worker.terminate();
+    return this.#pool.size > 0 || this.#threads.size > 0;
   });
   #isStopped = false;
 
   /** Threads start on demand, when all existing ones are busy. */
-  constructor(source: PagesSource, threadsMax: number, logger: Logger, poolBytes: number) {
-    this.#pool = new BlockPool(Math.floor(poolBytes / BLOCK_BYTES));
+  constructor(source: PagesSource, limits: ReaderLimits, logger: Logger) {
     this.#source = source;
-    this.#threadsMax = threadsMax;
+    this.#limits = limits;
     this.#logger = new LimitedLogger(logger);
   }
 
@@ -111,6 +112,7 @@ export class ReaderThreads implements Readers {
   }
 
   readonly #reuse = (buffer: ArrayBuffer): void => {
+    this.#pool.spareMax = Math.floor(this.#limits.blockPoolBytes / BLOCK_BYTES);
     this.#pool.give(buffer);
     this.#tidyLater();
   };
@@ -173,7 +175,7 @@ export class ReaderThreads implements Readers {
   hold(): PinnedBackend | undefined {
     // Without a thread the caller has to do the work itself, and must learn that before it hands the work over.
     this.prepare();
-    const shared = this.#isStopped || this.#threads.size === 0 ? undefined : this.#share();
+    const shared = this.#isStopped || this.#usable().length === 0 ? undefined : this.#share();
     if (shared === undefined) return undefined;
     let isOpen = true;
     const release = (): void => {
@@ -200,10 +202,14 @@ export class ReaderThreads implements Readers {
     await Promise.all([...this.#threads].map(async ({ worker }) => worker.terminate()));
   }
 
+  #usable(): Thread[] {
+    return [...this.#threads].slice(0, this.#limits.readerThreads);
+  }
+
   /** Returns the least busy thread, preferring those that are ready. Returns undefined if none can be started. */
   #leastBusy(): Thread | undefined {
     if (this.#isStopped) return undefined;
-    const threads = [...this.#threads];
+    const threads = this.#usable();
     const ready = threads.filter(({ worker }) => worker.isReady);
     const [first, ...others] = ready.length > 0 ? ready : threads;
     if (first === undefined) return this.#start();
@@ -213,11 +219,13 @@ export class ReaderThreads implements Readers {
     );
     // Start another thread for later requests.
     const isStarting = ready.length < threads.length;
-    if (leastBusy.worker.pendingCalls > 0 && !isStarting && threads.length < this.#threadsMax) this.#start();
+    if (leastBusy.worker.pendingCalls > 0 && !isStarting) this.#start();
     return leastBusy;
   }
 
   #start(): Thread | undefined {
+    if (this.#threads.size >= this.#limits.readerThreads) return undefined;
+    this.#tidyLater();
     const url = workerUrl(import.meta.url, './reader-worker.ts');
     return this.#orNone(() => {
       const onExit = (): void => void this.#threads.delete(thread);

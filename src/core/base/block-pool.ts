@@ -5,13 +5,13 @@
 import { BLOCK_BYTES } from './framed-block.ts';
 
 export class BlockPool {
+  spareMax: number;
   readonly #spare: ArrayBuffer[] = [];
-  readonly #spareMax: number;
   /** The smallest number of spare buffers since the last call of dropUnused(). */
   #unused = 0;
 
   constructor(spareMax: number) {
-    this.#spareMax = spareMax;
+    this.spareMax = spareMax;
   }
 
   get size(): number {
@@ -32,7 +32,7 @@ export class BlockPool {
 
   /** The caller must not use the buffer afterwards. */
   give(buffer: ArrayBuffer): void {
-    if (buffer.byteLength === BLOCK_BYTES && this.#spare.length < this.#spareMax) this.#spare.push(buffer);
+    if (buffer.byteLength === BLOCK_BYTES && this.#spare.length < this.spareMax) this.#spare.push(buffer);
     else buffer.transfer(0);
   }
 

@@ -68,7 +68,7 @@ export function planOf(round: Round, direction: Direction): Plan {
   const members = chosen.has('stalled-clients') ? 3 : (direction.members ?? pick(random, sizes));
   if (members < 3 || chosen.has('stalled-clients')) chosen.delete('paused-follower');
   if (faultyDisksUnavailable() !== undefined) chosen.delete('slow-disk');
-  // A member that started with ample memory keeps its threads, which a member of 256 MiB does not start.
+  // A member that started with ample memory keeps its storage thread, which a member of 256 MiB does not start.
   const leastMib = RESIZES.some((name) => chosen.has(name)) ? 320 : 0;
   const memoryMib = direction.memoryMib ?? Math.max(leastMib, pick(random, limitsMib));
   return {

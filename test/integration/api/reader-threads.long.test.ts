@@ -2,7 +2,9 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Worker } from 'node:worker_threads';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { RangeResponseJob } from '#core/apply/range-response-job.ts';
 import { RangeResponseBuilder } from '#core/apply/range-response-builder.ts';
 import { must } from '#core/base/assert.ts';
@@ -35,11 +37,13 @@ const VALUE_BYTES = [0, 100, 1000, 1000, 9000];
 let dir = '';
 let rig: StoreRig<Database>;
 let threads: ReaderThreads;
+const plan = { ...AMPLE_MEMORY };
 
 beforeEach(() => {
   dir = mkdtempSync(join(tmpdir(), 'quorate-threads-'));
   rig = new StoreRig(openSmallDatabase(join(dir, 'data.mdb'), 300_000));
-  threads = new ReaderThreads(lmdbOf(rig.backend), 2, silentLogger, AMPLE_MEMORY.blockPoolBytes);
+  plan.readerThreads = 2;
+  threads = new ReaderThreads(lmdbOf(rig.backend), plan, silentLogger);
 });
 
 afterEach(async () => {
@@ -204,7 +208,7 @@ test('on EMFILE, reader threads decline each read with a warning, and accept rea
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
   await threads.stop();
-  threads = new ReaderThreads({ sharePages }, 2, logger, AMPLE_MEMORY.blockPoolBytes);
+  threads = new ReaderThreads({ sharePages }, plan, logger);
   await readyThread();
   isFull = true;
   const limits = { rowsMax: 10, withPrev: false };
@@ -213,6 +217,25 @@ test('on EMFILE, reader threads decline each read with a warning, and accept rea
   expect(begin()).toBeUndefined();
   expect(warnings).toHaveLength(3);
   isFull = false;
+  expect(await finish(must(begin(), 'read'))).toEqual(expected());
+});
+
+test('a thread beyond a lowered limit completes its read and then ends, and a raised limit starts another', async () => {
+  write(new SeededRandom(11), 3 * KEYS);
+  await rig.flushed();
+  await readyThread();
+  const terminate = vi.spyOn(Worker.prototype, 'terminate');
+  onTestFinished(() => terminate.mockRestore());
+  const read = must(begin(), 'read');
+  plan.readerThreads = 0;
+  expect([begin(), threads.hold()]).toEqual([undefined, undefined]);
+  // The unread response keeps the thread busy during one check for idle threads.
+  await sleep(5500);
+  expect(terminate).not.toHaveBeenCalled();
+  expect(await finish(read)).toEqual(expected());
+  await expect.poll(() => terminate).toHaveResolved();
+  plan.readerThreads = 1;
+  await readyThread();
   expect(await finish(must(begin(), 'read'))).toEqual(expected());
 });
 

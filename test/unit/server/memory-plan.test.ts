@@ -58,12 +58,22 @@ test('with ample memory, the limits stop growing', () => {
   });
 });
 
-test('a resized plan keeps its threads, and divides the rest anew', () => {
-  const plan = planMemory({ availableBytes: 4096 * MIB, cpus: 2, hasBackup: true });
+test('a lowered limit gives the plan of a member that started with it', () => {
+  const plan = planMemory({ availableBytes: 4096 * MIB, cpus: 8, hasBackup: true });
   const before = structuredClone(plan);
   resizePlan(plan, 512 * MIB);
-  expect(plan).toMatchObject({ totalBytes: 512 * MIB, consumers: { threads: before.consumers.threads } });
+  expect(plan.consumers).toEqual(planMemory({ availableBytes: 512 * MIB, cpus: 8, hasBackup: true }).consumers);
   expect(plan.writeBufferBytes).toBeLessThan(before.writeBufferBytes / 8);
   resizePlan(plan, 4096 * MIB);
   expect(plan).toEqual(before);
+});
+
+test.each([
+  { fromMib: 4096, toMib: 256, flag: undefined, readerThreads: 0, hasStorageThread: true },
+  { fromMib: 4096, toMib: 512, flag: 3, readerThreads: 3, hasStorageThread: true },
+  { fromMib: 256, toMib: 4096, flag: undefined, readerThreads: 0, hasStorageThread: false },
+])('a resize from $fromMib to $toMib MiB leaves $readerThreads readers', ({ fromMib, toMib, flag, ...threads }) => {
+  const plan = planMemory({ availableBytes: fromMib * MIB, cpus: 8, readerThreads: flag });
+  resizePlan(plan, toMib * MIB);
+  expect(plan).toMatchObject(threads);
 });
