@@ -51,7 +51,7 @@ let random: SeededRandom;
 beforeEach(async () => {
   dir = mkdtempSync(join(tmpdir(), 'quorate-stream-'));
   rig = new StoreRig(openSmallDatabase(join(dir, 'data.mdb'), 300_000));
-  threads = new ReaderThreads(lmdbOf(rig.backend), 1, silentLogger, 0);
+  threads = new ReaderThreads(lmdbOf(rig.backend), { readerThreads: 1, blockPoolBytes: 0 }, silentLogger);
   clock = new QuickClock();
   jobs = new JobRunner(clock);
   errors = [];
