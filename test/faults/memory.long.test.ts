@@ -68,6 +68,7 @@ test.for(ROUNDS > 0 ? [ROUNDS] : [])(
   { timeout: (ROUNDS + 1) * 300_000 },
   async (rounds) => {
     const options = { seed: randomInt(1e6), rounds, keepGoing: true, print: console.info };
+    console.info(`memory faults, seed ${options.seed}`);
     expect(await runCampaign(new MemoryFaults({ loadMs: 20_000, expected: 'parity' }), options)).toEqual([]);
   },
 );
