@@ -1,7 +1,7 @@
 /** The steps of docs/helm.md take over real etcd 3.5 from an imitation of Bitnami's chart, and give it back. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { imageOfPrograms } from '../docker/support/etcd-image.ts';
@@ -9,7 +9,7 @@ import { findProgram } from '../support/find-program.ts';
 import { readSteps } from '../support/migration-guide.ts';
 import { etcdSince, lacks, program } from '../support/needs.ts';
 import { writeParentChart } from '../support/parent-chart.ts';
-import { etcdBinDir, fetchEtcd35 } from '../support/real-etcd.ts';
+import { etcdBinDir, etcd35BinDir } from '../support/real-etcd.ts';
 import { Namespace, SMALL, startChartCluster } from './support/chart-cluster.ts';
 import { apply, eventually, KIND, kubectl, REPO, run, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { KindCluster } from './support/kind-cluster.ts';
@@ -24,7 +24,7 @@ const POLL = { timeout: 240_000, interval: 2000 };
 const keysIn = (text: string): string[] => text.match(/^put\/\d+$/gm) ?? [];
 
 async function etcd35Image(): Promise<string> {
-  const dir = process.env['ETCD_3_5_BIN_DIR'] ?? dirname((await fetchEtcd35()).file);
+  const dir = await etcd35BinDir();
   const version = /3\.5\.\d+/.exec(await run(join(dir, 'etcd'), ['--version']))![0];
   const tools = ['bash', 'grep', 'rm', 'sleep'].map((name) => findProgram(name)!);
   return imageOfPrograms(`quorate-test-etcd-shell:${version}`, [join(dir, 'etcd'), join(dir, 'etcdctl'), ...tools]);

@@ -1,8 +1,8 @@
 /** Three nodes adopt quorate, cross a minor version of Kubernetes, and revert, under writes. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { RELEASE_IMAGE } from '#tools/cluster/kubeadm/images.ts';
 import { ETCD, lacks, need, optional } from '../support/needs.ts';
-import { etcdSeries } from '../support/real-etcd.ts';
+import { etcd35BinDir, etcdSeries } from '../support/real-etcd.ts';
 import type { ApiWrites } from './support/api-writes.ts';
 import { docker, KIND, run, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { createEtcdCluster, shown } from './support/etcd-cluster.ts';
@@ -44,10 +44,13 @@ describe.skipIf(lacks(KIND, ETCD, PREVIOUS))('a trial across an upgrade', { time
   beforeAll(async () => {
     machines = await startThreeMachines();
     await installPrevious(machines);
+    // A kubeadm that installs etcd 3.5 passes flags that etcd 3.7 rejects.
+    if ((await machines[0].sh(LIST)).includes('/etcd:3.5.')) vi.stubEnv('ETCD_BIN_DIR', await etcd35BinDir());
     ({ image: etcd, writes } = await createEtcdCluster(machines));
   }, STEP_TIMEOUT_MS);
 
   afterAll(async () => {
+    vi.unstubAllEnvs();
     await writes?.stop();
     await removeNetwork();
   }, STEP_TIMEOUT_MS);

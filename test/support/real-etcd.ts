@@ -63,6 +63,11 @@ export async function fetchEtcd35(): Promise<Command> {
   return { kind: 'etcd', file: join(FETCHED_ETCD_DIR, 'etcd'), args: [] };
 }
 
+/** The folder with etcd 3.5's programs: ETCD_3_5_BIN_DIR, else that of scripts/fetch-etcd.sh. */
+export async function etcd35BinDir(): Promise<string> {
+  return process.env['ETCD_3_5_BIN_DIR'] ?? dirname((await fetchEtcd35()).file);
+}
+
 /** The flags under the names that the installed etcd accepts. */
 export function etcdFlags(flags: readonly string[]): readonly string[] {
   return etcdIsAtLeast('3.6') ? currentFlags(flags) : flags;
