@@ -5,6 +5,7 @@ import { text, under } from '../../support/values.ts';
 import { openWatch, type WatchStream } from '../../support/watch-helpers.ts';
 
 const VALUE = 'x'.repeat(200_000);
+const ETCD_BATCH_REVISIONS = 1000;
 
 describeTargets('watch fragments', (target) => {
   async function takeRevision(stream: WatchStream, events: number): Promise<WatchResponse[]> {
@@ -67,14 +68,18 @@ describeTargets('watch fragments', (target) => {
   it('responses that replay history are also split', async () => {
     const { client } = target();
     const prefix = target().prefix();
-    const first = (await client.put({ key: `${prefix}0`, value: VALUE })).header.revision;
-    for (let i = 1; i < 25; i++) await client.put({ key: `${prefix}${i}`, value: VALUE });
+    const first = (await client.range({ key: prefix })).header.revision + 1n;
+    // etcd does not split a batch that overtakes the `created` response, so small events fill its first batch.
+    const small = target().kind === 'etcd' ? ETCD_BATCH_REVISIONS : 0;
+    await Promise.all(Array.from({ length: small }, () => client.put({ key: prefix, value: '' })));
+    for (let i = 0; i < 25; i++) await client.put({ key: `${prefix}${i}`, value: VALUE });
     const { stream } = await openWatch(client, { ...under(prefix), start_revision: first, fragment: true });
+    await takeRevision(stream, small);
     const responses = await takeRevision(stream, 25);
     expect(responses.length).toBeGreaterThan(1);
     expect(responses.at(-1)?.fragment).toBe(false);
     const revisions = responses.flatMap((response) => response.events.map((event) => event.kv.mod_revision));
-    expect(revisions).toEqual(revisions.map((_, i) => first + BigInt(i)));
+    expect(revisions).toEqual(revisions.map((_, i) => first + BigInt(small + i)));
     stream.cancel();
   });
 });
