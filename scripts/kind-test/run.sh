@@ -38,8 +38,9 @@ node --input-type=module --eval "
   import { ensureBundle, ensureDependencies } from './scripts/setup.mjs';
   ensureDependencies();
   ensureBundle();"
+if [ -n "${ETCD_BIN_DIR:-}" ]; then bash scripts/fetch-etcd.sh; fi # Only checks the folder.
 # Some scenarios need etcd 3.5 whatever ETCD_BIN_DIR holds, and cannot download it themselves.
-ETCD_BIN_DIR='' bash scripts/fetch-etcd.sh || say 'the scenarios that need etcd or etcdctl will be skipped'
+ETCD_BIN_DIR='' bash scripts/fetch-etcd.sh || say 'the scenarios that need this etcd cannot run'
 # These scenarios install the archive that the README builds, which needs the network.
 case "${command[*]} " in *kubeadm-adopt* | *kubeadm-trial* | *' test/kind/ '*) npm run -s release -- x64 ;; esac
 mkdir -p .cache/kind
