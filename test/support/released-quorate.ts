@@ -21,6 +21,7 @@ const COMMITS = {
   '0.3.0': '53418d11',
   '0.4.0': 'f4fc4260',
   '0.5.0': 'bd83d90a',
+  '0.6.0': '88df3842',
 } as const;
 
 export type Release = keyof typeof COMMITS;
