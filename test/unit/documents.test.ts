@@ -81,13 +81,16 @@ test('the index links to every page of the manual, and to every internal page', 
 });
 
 describe('word limits', () => {
+  /** The generated references grow with every flag and command, which must not shorten the other pages. */
+  const isWritten = (text: string): boolean => !/^<!-- Generated from /m.test(text);
+
   test.each([
-    ['docs/*.md', 38_000],
+    ['docs/*.md', 32_500],
     ['README.md', 900],
     ['docs/tutorial.md', 700],
     ['ARCHITECTURE.md', 3000],
   ])('%s has fewer than %i words', (pattern, limit) => {
-    const words = countWords(find(pattern).map(read).join('\n'));
+    const words = countWords(find(pattern).map(read).filter(isWritten).join('\n'));
     expect(words).toBeGreaterThan(0);
     expect(words).toBeLessThan(limit);
   });
