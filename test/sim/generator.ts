@@ -7,6 +7,7 @@ import { amidLargeWrites, largeWritesOf } from './large-writes.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import { amidLosses } from './losses.ts';
 import type { Action, ClientPlan, Fault, Knobs, Operation, Plan, TxnStep } from './plan.ts';
+import { withReadsAmidElections } from './read-plans.ts';
 import { amidStaleMessages } from './stale-plans.ts';
 import { withImpatientClients } from './workload/timeouts.ts';
 import { withProposalPaths } from './world/proposal-paths.ts';
@@ -88,7 +89,11 @@ class Generator {
     }
     faults.sort((a, b) => a.atMs - b.atMs);
     const plan = { seed: this.#seed, knobs, clients, faults };
-    return withDiskFaultAlone(plan) ?? EXTENSIONS.reduce<Plan>((extended, extend) => extend(extended), plan);
+    return (
+      withDiskFaultAlone(plan) ??
+      withReadsAmidElections(plan) ??
+      EXTENSIONS.reduce<Plan>((extended, extend) => extend(extended), plan)
+    );
   }
 
   #knobs(): Knobs {

@@ -152,6 +152,8 @@ export interface RangeAction {
   readonly chunked?: boolean;
   /** This many clients request the same range in quick succession. */
   readonly askers?: number;
+  /** The delay between the askers, none of which waits for an earlier one's response. */
+  readonly apartMs?: number;
 }
 
 export interface TxnAction {

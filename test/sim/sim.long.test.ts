@@ -20,6 +20,8 @@ const BATCHES = [
   [BACKGROUND_SEED_MIN, IS_FULL_LENGTH ? 25 : 0],
   [STALE_SEED_MIN, IS_FULL_LENGTH ? 100 : 20],
   [CHUNKED_SEED_MIN, IS_FULL_LENGTH ? 30 : 5],
+  // The first of these reads amid elections.
+  [996_218, IS_FULL_LENGTH ? 25 : 1],
 ] as const;
 /** The short batches miss some common situations. Which ones depends on the schedules. */
 const MISSED_MAX = IS_FULL_LENGTH ? 0 : 30;

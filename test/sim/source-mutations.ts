@@ -3,6 +3,7 @@ import { AVAILABILITY_MUTATIONS } from './availability-mutations.ts';
 import { DAMAGE_MUTATIONS } from './damage-mutations.ts';
 import { DATA_LOSS_MUTATIONS } from './data-loss-mutations.ts';
 import { LARGE_WRITE_MUTATIONS } from './large-write-mutations.ts';
+import { READ_MUTATIONS } from './read-mutations.ts';
 import { SNAPSHOT_MUTATIONS } from './snapshot-mutations.ts';
 import { WATCH_MUTATIONS } from './watch-mutations.ts';
 
@@ -280,6 +281,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   ...DATA_LOSS_MUTATIONS,
   ...DAMAGE_MUTATIONS,
   ...LARGE_WRITE_MUTATIONS,
+  ...READ_MUTATIONS,
   ...SNAPSHOT_MUTATIONS,
   ...WATCH_MUTATIONS,
 ];

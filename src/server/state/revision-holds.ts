@@ -43,6 +43,10 @@ export class RevisionHolds {
     this.#deps = deps;
   }
 
+  get size(): number {
+    return this.#holds.size;
+  }
+
   /** Returns an idempotent function that releases the hold. After `onEnded`, the revision must not be read. */
   hold(revision: number, onEnded: (error: EtcdError) => void): () => void {
     assert(revision >= this.#deps.compactRev(), 'a compacted revision cannot be held', { revision });

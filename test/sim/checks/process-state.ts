@@ -103,16 +103,18 @@ export function checkState(process: SimProcess, reference: ReferenceMember): voi
 
 /** Describes the resources that an idle process still holds. Returns undefined if there are none, as expected. */
 export function heldBy(process: SimProcess): string | undefined {
-  const { state, server, jobs } = process.member as NonNullable<SimProcess['member']>;
+  const { state, server, jobs, compactor } = process.member as NonNullable<SimProcess['member']>;
   const { files } = process.node.disk;
   const held = {
     proposals: server.proposals.size,
     jobs: jobs.running,
+    'bytes of permits': process.pool?.usedBytes ?? 0,
+    'revision holds': compactor.holds.size,
     'pinned snapshots': [...state.buffer.pins()].length,
     'entries to apply': server.applyLoop.backlog,
     'temporary files': files.list(state.databaseDir).filter((name) => name.endsWith('.tmp')).length,
   };
-  const left = Object.entries(held).filter(([, count]) => count > 0);
+  const left = Object.entries(held).filter(([, count]) => count !== 0);
   if (left.length === 0) return undefined;
   return `${process.name} has ${left.map(([what, count]) => `${count} ${what}`).join(', ')} left`;
 }

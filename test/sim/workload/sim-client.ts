@@ -125,7 +125,8 @@ export class SimClient {
 
   async #range(action: RangeAction): Promise<void> {
     const ask = async (after: number): Promise<void> => {
-      if (after > 0) await this.#world.sleep(after * ASKERS_MS, `${this.#caller.name} asks the same`);
+      if (after > 0)
+        await this.#world.sleep(after * (action.apartMs ?? ASKERS_MS), `${this.#caller.name} asks the same`);
       await this.kv.range(action);
     };
     await Promise.all(Array.from({ length: action.askers ?? 1 }, (_, at) => ask(at)));

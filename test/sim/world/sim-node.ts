@@ -380,6 +380,8 @@ export class SimProcess {
   hadFault = false;
   isServing = false;
   isStopping = false;
+  /** The memory of the member's reads. */
+  pool: MemoryPool | undefined;
   /** The process exited because its WAL cannot replace its lost database. */
   lacksData = false;
 
@@ -623,7 +625,8 @@ export class SimProcess {
 
   #register(member: LocalMember): void {
     const { server, core, hub, maintenance, compactor } = member;
-    registerKv(this.services, server, new KvApi(server, compactor, new MemoryPool(server.clock)));
+    this.pool = new MemoryPool(server.clock);
+    registerKv(this.services, server, new KvApi(server, compactor, this.pool));
     registerWatch(this.services, server, hub);
     registerLease(this.services, core, member.leaseApi);
     registerCluster(this.services, member.clusterApi);
