@@ -7,7 +7,7 @@ import type { Logger } from '#core/ports/logger.ts';
 import { isVoter } from '#core/raft/configuration.ts';
 import { quorumSize } from '#core/raft/quorum.ts';
 import type { Raft } from '#core/raft/raft.ts';
-import { REJOINING_ADVICE, REJOINING_WAIT } from '#core/raft/rejoining-advice.ts';
+import { ANY_WAY_OUT, REJOINING_WAIT, rejoiningAdvice } from '#core/raft/rejoining-advice.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 
 /** In election timeouts. An ordinary election is over before the first line. */
@@ -53,7 +53,7 @@ export class LeaderlessLog {
     const peers = transport.peers().map((id) => [id.toString(16), transport.problemWith(id) ?? 'connected'] as const);
     logger.warn(raft.hearsLeader ? 'this member is still rejoining' : 'this member hears from no leader', {
       reason: this.#reason(),
-      ...(raft.hasLostLog && { hint: `unless it is receiving data, ${REJOINING_ADVICE}` }),
+      ...(raft.hasLostLog && { hint: `unless it is receiving data, ${rejoiningAdvice(ANY_WAY_OUT)}` }),
       peers: Object.fromEntries(peers),
       term: raft.term,
       seconds: (this.#checks * electionMs) / 1000,

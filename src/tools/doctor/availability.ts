@@ -1,6 +1,12 @@
 /** Checks of which members serve, and of how many more may fail. */
 import { humanDuration } from '#core/base/human-duration.ts';
-import { REJOINING_ADVICE, REJOINING_WAIT } from '#core/raft/rejoining-advice.ts';
+import {
+  ANY_WAY_OUT,
+  FORCE_NEW_CLUSTER,
+  RECOVER,
+  REJOINING_WAIT,
+  rejoiningAdvice,
+} from '#core/raft/rejoining-advice.ts';
 import { isStalled } from './disk.ts';
 import {
   CATCH_UP_MS,
@@ -26,9 +32,7 @@ import {
 } from './finding.ts';
 
 /** Without a quorum, no member can be removed or replaced. */
-const RESTORE_QUORUM =
-  'start or reconnect the missing voters; if they are lost, run `quorate recover` on a survivor: see "Quorum loss" in docs/operations.md. ' +
-  'A learner or a backup may be newer than the surviving voters: compare them with `quorate inspect DIR --backup URL`';
+const RESTORE_QUORUM = 'start or reconnect the missing voters; if that does not help, see the check "quorum"';
 
 const BRING_BACK = 'bring the others back before you restart any member';
 
@@ -51,6 +55,20 @@ function votersIn(facts: ClusterFacts, condition: Condition): MemberFacts[] {
 
 function hasLostQuorum(facts: ClusterFacts): boolean {
   return votersIn(facts, 'serving').length === 0 && votersIn(facts, 'not-serving').length > 0;
+}
+
+function wayOut({ local }: ClusterFacts): string {
+  if (local === undefined) return ANY_WAY_OUT;
+  return local.canRecover
+    ? RECOVER
+    : `give \`quorate recover\` the CA's key with --ca-key. Without that key, ${FORCE_NEW_CLUSTER}`;
+}
+
+function quorumAdvice(facts: ClusterFacts): string {
+  return (
+    `start or reconnect the missing voters; if they are lost, or all run and none serves, ${wayOut(facts)}. ` +
+    'See "Quorum loss" in docs/operations.md. A backup may be newer than the survivors: compare them with `quorate inspect DIR --backup URL`'
+  );
 }
 
 export function checkMembers(facts: ClusterFacts): Findings {
@@ -80,7 +98,8 @@ function splitFindings({ differingViews, members }: ClusterFacts): Finding[] {
   });
 }
 
-function strayFinding({ kind, reason }: StrayEndpoint, { members, rightsAdvice }: ClusterFacts): Finding {
+function strayFinding({ kind, reason }: StrayEndpoint, facts: ClusterFacts): Finding {
+  const { members, rightsAdvice } = facts;
   const hasMembers = members.length > 0;
   if (kind === 'foreign') return failure(reason, "remove it from the clients' endpoints, and examine it separately");
   if (kind === 'proxy') return (hasMembers ? note : unknown)(reason, 'name a member itself in --endpoints');
@@ -88,7 +107,7 @@ function strayFinding({ kind, reason }: StrayEndpoint, { members, rightsAdvice }
   const next = 'start the member, or correct the URL and the TLS flags';
   if (hasMembers) return warning(reason, next);
   // A member that has started without a quorum serves no client.
-  return failure(reason, rightsAdvice ?? `${next}; if the quorum is lost for good, run \`quorate recover\``);
+  return failure(reason, rightsAdvice ?? `${next}; if the quorum is lost for good, ${wayOut(facts)}`);
 }
 
 function memberFinding(facts: ClusterFacts, member: MemberFacts): Findings {
@@ -97,7 +116,9 @@ function memberFinding(facts: ClusterFacts, member: MemberFacts): Findings {
   const scrape = known(member.scrape);
   if (scrape !== undefined && metric(scrape, 'quorate_rejoining') > 0) {
     const next =
-      votersIn(facts, 'serving').length > 0 ? 'wait until it has caught up, and check its peer port' : REJOINING_ADVICE;
+      votersIn(facts, 'serving').length > 0
+        ? 'wait until it has caught up, and check its peer port'
+        : rejoiningAdvice(wayOut(facts));
     return warning(`has lost its log, and does not vote yet: ${REJOINING_WAIT}`, next);
   }
   const dead = deadUrls.map(({ reason }) => reason).join('; ') || 'it advertises no usable client URL';
@@ -130,7 +151,7 @@ export function checkQuorum(facts: ClusterFacts): Findings {
   }
   const reached = votersIn(facts, 'not-serving').map(({ name }) => name);
   if (reached.length === 0) return unknown('no voter was reached', SEE_MEMBERS);
-  return failure(`linearizable reads fail on every voter that was reached: ${reached.join(', ')}`, RESTORE_QUORUM);
+  return failure(`linearizable reads fail on every voter that was reached: ${reached.join(', ')}`, quorumAdvice(facts));
 }
 
 export function checkFaultTolerance(facts: ClusterFacts): Findings {

@@ -40,6 +40,8 @@ export interface ClusterFacts {
 export interface LocalFacts {
   readonly peerUrl: string;
   readonly fileDigest: string | undefined;
+  /** Whether `quorate recover` has the certificates for a new cluster, or the CA's key to issue them. */
+  readonly canRecover: boolean;
   /** The certificates that the machine has issued to clients. */
   readonly clients: readonly IssuedCertificate[];
 }

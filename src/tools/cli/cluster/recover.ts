@@ -1,5 +1,6 @@
 /** Runs `recover`, and words its results. */
 import { resolve, sep } from 'node:path';
+import { FORCE_NEW_CLUSTER } from '#core/raft/rejoining-advice.ts';
 import type { BackupKey } from '#adapters/backup/key.ts';
 import type { Target } from '#adapters/backup/target.ts';
 import { DEFAULT_OPTIONS, readInstalled } from '../../cluster/config-file.ts';
@@ -12,7 +13,7 @@ import { clientUrlOf } from '../../cluster/machine.ts';
 import { realPathOf } from '../../cluster/program.ts';
 import { ownDirectories, planRecovery, recover, type RecoveryRequest } from '../../cluster/recover.ts';
 import { BACKUP, lossOf, type Survey } from '../../cluster/recovery-plan.ts';
-import { adoptEnvironment, backupUrlOf, installedSettings } from '../../cluster/settings.ts';
+import { adoptEnvironment, backupUrlOf, completeSettings, installedSettings } from '../../cluster/settings.ts';
 import type { Setup } from '../../cluster/setup.ts';
 import { stagingPathOf } from '../../cluster/staging.ts';
 import type { Context } from '../../cluster/steps.ts';
@@ -23,6 +24,8 @@ import { givenEndpoints, givenSettings, listOf, locked, optional, readInvitation
 import { withControlPlane, withTrial } from './kubeadm.ts';
 import { setupOf } from './membership.ts';
 import { keyIn, StoredSurvivors } from './survivors.ts';
+
+const WITHOUT_CA = `give --cacert and --ca-key, or --invitation. Without them, ${FORCE_NEW_CLUSTER}: see "Quorum loss" in docs/operations.md`;
 
 interface Sources extends Pick<RecoveryRequest, 'from' | 'choice'> {
   readonly dirs: readonly string[];
@@ -38,6 +41,7 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     const isUnknown = installed.options === undefined && invitation === undefined;
     const stored = isUnknown ? { options: DEFAULT_OPTIONS } : (invitation?.settings ?? {});
     const settings = chooseSettings(context, given, installed, stored);
+    completeSettings(settings, WITHOUT_CA);
     // The invitation's name and address are those of the machine that it was made for.
     const setup = setupOf(context, args, { extraNames: invitation?.machine.extraNames }, settings);
     warnOfOwnKeys(setup, given);

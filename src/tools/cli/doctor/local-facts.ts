@@ -1,4 +1,5 @@
 /** Adds what the files of this machine's member show, if that member belongs to the examined cluster. */
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import type { ClusterFacts, IssuedCertificate } from '../../doctor/facts.ts';
@@ -20,5 +21,6 @@ export async function withLocalFacts(facts: ClusterFacts, isLocal: boolean): Pro
       : `run \`quorate certs issue ${name}\`, and copy the result to the client; if it is no longer used, delete ${path}`;
     return { path, renewal, certificate: await observe(readFile(path).then(certificateOf)) };
   };
-  return { ...facts, local: { peerUrl, fileDigest, clients: await Promise.all(clientFiles.map(issued)) } };
+  const canRecover = layout.certificates.isExternal || existsSync(layout.caKey);
+  return { ...facts, local: { peerUrl, fileDigest, canRecover, clients: await Promise.all(clientFiles.map(issued)) } };
 }

@@ -141,7 +141,12 @@ test('a healthy cluster has no problems, and every check reports ok', () => {
 
 test("the machine's files show an expired client, and settings that are not in effect", () => {
   const certificate = { subject: 'CN=apiserver', validFromMs: -2e9, validToMs: -1e9 };
-  const local = { peerUrl: 'https://b:2380', fileDigest: 'new', clients: [{ path: 'f', renewal: '', certificate }] };
+  const local = {
+    peerUrl: 'https://b:2380',
+    fileDigest: 'new',
+    canRecover: true,
+    clients: [{ path: 'f', renewal: '', certificate }],
+  };
   const { lines, problems } = examine(
     { all: { series: { 'quorate_setting_info{name="config-file",value="old"}': 1 } } },
     { local },
@@ -335,18 +340,31 @@ describe('members that are down', () => {
 
   test('keep a member without its log waiting, which gets the advice to recover only if no voter serves', () => {
     const c = { ports: [], series: { quorate_rejoining: 1 } };
-    const advice = /quorate recover DIR.*learners/;
+    const advice = /learners.*--force-new-cluster/;
     expect(reportText(examine({ c, a: DOWN, b: DOWN }).report)).toMatch(advice);
     expect(reportText(examine({ c }).report)).toContain('has lost its log');
     expect(reportText(examine({ c }).report)).not.toMatch(advice);
+  });
+
+  test.each([
+    ['an unknown installation', undefined, /--force-new-cluster\. That loses the writes.*After `quorate init`.*Helm/],
+    ["a machine without the CA's key", false, /--ca-key.*--force-new-cluster\. That loses the writes/],
+    ["a machine with the CA's key", true, /^(?!.*force-new-cluster).*quorate recover DIR.*would lose/],
+  ])('get the way out of a quorum loss that works on %s', (_, canRecover, advice) => {
+    const ports = member('a').ports.map((port) => ({ ...port, readError: 'no leader' }));
+    const local =
+      canRecover === undefined ? undefined : { peerUrl: '', fileDigest: undefined, clients: [], canRecover };
+    const { report } = examine({ a: { ports }, all: DOWN }, { local });
+    expect(report.checks.find(({ name }) => name === 'quorum')?.findings[0]?.next).toMatch(advice);
   });
 
   test('get no advice that needs a quorum if the quorum is lost', () => {
     const ports = member('a').ports.map((port) => ({ ...port, readError: 'no leader' }));
     const { report } = examine({ a: { ports, series: { [link('b')]: 0, [link('c')]: 0 } }, all: DOWN });
     const advice = reportText(report).match(/(?<=next: ).*/g) ?? [];
-    expect(advice[0]).toMatch(
-      /^start or reconnect the missing voters.*quorate recover.*Quorum loss.*inspect DIR --backup/,
+    expect(advice[0]).toMatch(/^start or reconnect the missing voters/);
+    expect(advice.join('\n')).toMatch(
+      /^start or reconnect the missing voters.*quorate recover.*Quorum loss.*inspect DIR --backup/m,
     );
     expect(advice.join()).not.toContain('One member is lost');
     expect(reportText(report)).toMatch(/0 of 3 voters serve, and the quorum is 2$/m);
