@@ -8,8 +8,8 @@ import { composed } from '#core/apply/proposal.ts';
 import { ROOT } from '#core/auth/auth-info.ts';
 import { EtcdError } from '#core/base/etcd-error.ts';
 import { messageOf } from '#core/base/thrown.ts';
-import { utf8Decode } from '#core/base/utf8.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
+import { decodeVerbatim } from '#adapters/config/text-encoding.ts';
 import { readGivenFile } from '#adapters/platform/given-files.ts';
 import type { Caller } from '#server/callers/caller.ts';
 import type { PasswordHasher } from '#server/callers/password-hasher.ts';
@@ -55,8 +55,7 @@ export function hasOpenPeerPort({ listenPeerUrls, peerTls }: ServerConfig): bool
 
 async function hashFile(hasher: Pick<PasswordHasher, 'hash'>, file: string): Promise<string> {
   try {
-    const password = utf8Decode(readGivenFile(file))?.replace(/\r?\n$/, '');
-    if (password === undefined) throw new Error('the password is not UTF-8 text');
+    const password = decodeVerbatim(readGivenFile(file)).replace(/\r?\n$/, '');
     if (password === '') throw new Error('the password is empty');
     return Buffer.from(await hasher.hash(password, ANONYMOUS)).toString('base64');
   } catch (error) {

@@ -1,4 +1,4 @@
-/** Warnings of settings that the server accepts, but that no operator means. */
+/** Warnings of settings that the server accepts, but whose effect an operator is unlikely to intend. */
 import { existsSync } from 'node:fs';
 import { safeText } from '#core/base/key-text.ts';
 import { OPTION_BY_KEY } from '#adapters/config/config-file.ts';
@@ -14,10 +14,15 @@ const SECOND_NS = 1e9;
 const BYTES_MIN = 16 * 1024;
 /** The mode `revision` takes a duration's nanoseconds for revisions. */
 const REVISIONS_MAX = SECOND_NS;
+const TURNS_ON =
+  'root-password-file turns on authentication for the whole cluster. Every client without a user is then denied, ' +
+  'including an API server with a valid certificate: see "Turning on authentication" in docs/security.md';
+const STAYS_ON =
+  'authentication stays on without root-password-file: to turn it off, run `etcdctl auth disable` as root';
 
 /** `given` has the keys of a configuration file. */
 export function mistakenValues(given: Options, layout: Layout): string[] {
-  return [...flatOptions(given)].flatMap(([key, value]) => {
+  const mistakes = [...flatOptions(given)].flatMap(([key, value]) => {
     const { name = '', type } = OPTION_BY_KEY.get(key.replaceAll('.', '/'))?.[1].spec ?? {};
     const isBelow = (limit: number): boolean => typeof value === 'number' && value > 0 && value < limit;
     // etcd's durations are always stored as numbers, and some are rightly a few milliseconds.
@@ -27,6 +32,8 @@ export function mistakenValues(given: Options, layout: Layout): string[] {
     if (name === 'unsafe-no-fsync' && value === true) return `with ${name}, a power loss loses acknowledged writes`;
     return name === 'client-cert-allowed-cn' && Array.isArray(value) ? lockOut(value, layout) : [];
   });
+  const passwordFile = given['root-password-file'];
+  return passwordFile === undefined ? mistakes : [...mistakes, passwordFile ? TURNS_ON : STAYS_ON];
 }
 
 function lockOut(allowed: readonly unknown[], layout: Layout): string[] {

@@ -103,6 +103,14 @@ test('where authentication is on, neither another password nor a missing file ha
   }
 });
 
+test.each(['utf8', 'utf16le'] as const)(
+  'a byte-order mark and CRLF in %s are not part of the password',
+  async (encoding) => {
+    const server = await start(flagFor(Buffer.from(`\uFEFF${PASSWORD}\r\n`, encoding)));
+    await expect(login(server)).resolves.toBeDefined();
+  },
+);
+
 test.each([
   ['ENOENT', undefined],
   ['is empty', '\n'],

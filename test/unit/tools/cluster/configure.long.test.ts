@@ -192,6 +192,8 @@ test('null removes a setting from its section', async () => {
 test.for([
   ['watch-progress-notify-interval=10', /is 10 nanoseconds/],
   ['scrub-interval=43200000', /give a unit/],
+  ['root-password-file=/password', /turns on authentication.*API server/],
+  ['root-password-file=null', /authentication stays on/],
   ['max-request-bytes=10', /only 10 bytes/],
   ['client-cert-allowed-cn=apiserver', /lacks root/],
   ['client-crl-file=/missing/crl', /cannot start without/],

@@ -28,7 +28,7 @@ spec:
           {{- end }}
           {{- if (.Values.auth).secretName }}
           env.ETCDCTL_USER = 'root';
-          env.ETCDCTL_PASSWORD = fs.readFileSync('/etc/quorate/auth/password', 'utf8').replace(/\r?\n$/, '');
+          env.ETCDCTL_PASSWORD = fs.readFileSync('/etc/quorate/auth/password', 'utf8').replace(/^\uFEFF|\r?\n$/g, '');
           {{- end }}
           const args = ['doctor', '--write-out=json', '--dial-timeout=20s', '--command-timeout=20s'];
           const { stdout } = child_process.spawnSync('quorate', args, { env, stdio: ['ignore', 'pipe', 'inherit'] });
