@@ -3,6 +3,11 @@
 export const WRITE_OUT = ['fields', 'json', 'protobuf', 'simple', 'table'] as const;
 export type WriteOut = (typeof WRITE_OUT)[number];
 
+/** cli-table3's time is quadratic in the rows, so a table is drawn in sections with the same column widths. */
+const SECTION_ROWS = 32;
+const JOINED_TOP = { 'top-left': '├', 'top-mid': '┼', 'top-right': '┤' };
+const NO_BOTTOM = { bottom: '', 'bottom-left': '', 'bottom-mid': '', 'bottom-right': '' };
+
 /** One output value, with its name in each format. */
 export interface Fact {
   readonly json: string;
@@ -39,10 +44,18 @@ function table(head: readonly string[], row: readonly string[]): Promise<string>
 
 export async function textTable(head: readonly string[], rows: readonly (readonly string[])[]): Promise<string> {
   const { default: Table } = await import('cli-table3');
-  const made = new Table({ style: { head: [], border: [] } });
-  made.push(
+  const cells = [
     head.map((content) => ({ content, hAlign: 'center' as const })),
     ...rows.map((row) => row.map((content) => ({ content, hAlign: 'right' as const }))),
-  );
-  return made.toString();
+  ];
+  const starts = [...cells.keys()].filter((at) => at % SECTION_ROWS === 0);
+  const draw = (start: number, colWidths: number[]): { text: string; widths: readonly (number | null)[] } => {
+    const chars = { ...(start > 0 && JOINED_TOP), ...(start !== starts.at(-1) && NO_BOTTOM) };
+    const section = new Table({ style: { head: [], border: [] }, chars, colWidths });
+    section.push(...cells.slice(start, start + SECTION_ROWS));
+    return { text: section.toString(), widths: section.options.colWidths };
+  };
+  const measured = starts.map((start) => draw(start, []).widths);
+  const widths = head.map((_, column) => Math.max(...measured.map((each) => each[column] ?? 0)));
+  return starts.map((start) => draw(start, widths).text).join('\n');
 }

@@ -1,6 +1,14 @@
 /** `quorate backups`: lists a backup's restore points, and optionally verifies its objects. */
 import { messageOf } from '#core/base/thrown.ts';
-import { chainFrom, lastRestorePoint, newestChain, type Chain, type Generation } from '#adapters/backup/catalog.ts';
+import {
+  chainFrom,
+  lastRestorePoint,
+  newestChain,
+  type Chain,
+  type Generation,
+  type StoredLog,
+  type StoredSnapshot,
+} from '#adapters/backup/catalog.ts';
 import { JUMP_TOLERANCE_MS } from '#adapters/backup/clock-records.ts';
 import { keyId, type BackupKey } from '#adapters/backup/key.ts';
 import { ObjectMissing, type ObjectStore } from '#adapters/backup/object-store.ts';
@@ -28,6 +36,10 @@ export interface ClockJump {
   readonly revision: number;
   readonly from: string;
   readonly to: string;
+}
+
+interface ListedChain extends Chain {
+  readonly clockJumps: readonly ClockJump[];
 }
 
 export interface ListBackupsOptions {
@@ -65,7 +77,7 @@ export async function listBackups(options: ListBackupsOptions): Promise<BackupLi
  * Reads the whole chain. The writer of a live backup may merge objects meanwhile, so a missing object causes a new
  * listing. Returns undefined if the snapshot has expired meanwhile.
  */
-async function checked(source: BackupSource, listed: Chain): Promise<BackupLine | undefined> {
+async function checked(source: BackupSource, listed: ListedChain): Promise<BackupLine | undefined> {
   let chain = listed;
   for (let attempt = 1; ; attempt++) {
     const state = await stateOf(source, chain);
@@ -96,18 +108,23 @@ function unreachableEnd(generation: Generation): string[] {
   return [`generation ${generation.text} has log objects up to revision ${last.revision}, but ${problem}`];
 }
 
-/** One chain per snapshot, ending at the next snapshot or at a gap. */
-function chainsOf(generation: Generation): Chain[] {
-  return generation.snapshots.map((snapshot, i) => {
-    const next = generation.snapshots[i + 1]?.end.index ?? Infinity;
-    const chain = chainFrom(generation, snapshot);
-    const logs = chain.logs.filter(({ first }) => first <= next);
-    return { ...chain, logs, end: logs.at(-1)?.end ?? snapshot.end };
+/** One chain per snapshot, ending at the next snapshot or at a gap. It takes one pass over the logs. */
+export function chainsOf(generation: Generation): ListedChain[] {
+  const { snapshots, logs } = generation;
+  const jumps = clockJumpsOf(generation);
+  let at = 0;
+  /** The logs that overlap the range from the current snapshot to the next. */
+  let overlapping: StoredLog[] = [];
+  return snapshots.map((snapshot, i) => {
+    const next = snapshots[i + 1]?.end.index ?? Infinity;
+    for (let log = logs[at]; log !== undefined && log.first <= next; log = logs[++at]) overlapping.push(log);
+    overlapping = overlapping.filter(({ end }) => end.index > snapshot.end.index);
+    const chain = chainFrom({ ...generation, logs: overlapping }, snapshot);
+    return { ...chain, generation, clockJumps: jumps.get(snapshot) ?? [] };
   });
 }
 
-function lineOf({ generation, snapshot, logs, end }: Chain): Omit<BackupLine, 'state'> {
-  const clockJumps = clockJumpsAfter(generation, snapshot);
+function lineOf({ generation, snapshot, logs, end, clockJumps }: ListedChain): Omit<BackupLine, 'state'> {
   return {
     generation: generation.text,
     from: new Date(snapshot.end.timeMs).toISOString(),
@@ -120,17 +137,18 @@ function lineOf({ generation, snapshot, logs, end }: Chain): Omit<BackupLine, 's
   };
 }
 
-function clockJumpsAfter(generation: Generation, snapshot: Chain['snapshot']): ClockJump[] {
+/** The jumps, by the snapshot that they follow. */
+function clockJumpsOf(generation: Generation): Map<StoredSnapshot | undefined, ClockJump[]> {
   const { snapshots } = generation;
-  return timelineOf(generation).segments.flatMap(({ jumpMs = 0, fromMs, stamps: [first] }) => {
-    if (first === undefined || Math.abs(jumpMs) <= JUMP_TOLERANCE_MS) return [];
-    if ((snapshots.findLast(({ end }) => end.index <= first.index) ?? snapshots[0]) !== snapshot) return [];
-    return {
-      revision: first.revision,
-      from: new Date(fromMs - jumpMs).toISOString(),
-      to: new Date(fromMs).toISOString(),
-    };
-  });
+  const jumps = new Map<StoredSnapshot | undefined, ClockJump[]>();
+  for (const { jumpMs = 0, fromMs, stamps } of timelineOf(generation).segments) {
+    const [first] = stamps;
+    if (first === undefined || Math.abs(jumpMs) <= JUMP_TOLERANCE_MS) continue;
+    const snapshot = snapshots.findLast(({ end }) => end.index <= first.index) ?? snapshots[0];
+    const [from, to] = [new Date(fromMs - jumpMs).toISOString(), new Date(fromMs).toISOString()];
+    jumps.set(snapshot, [...(jumps.get(snapshot) ?? []), { revision: first.revision, from, to }]);
+  }
+  return jumps;
 }
 
 export async function backupsText(lines: readonly BackupLine[], format: 'json' | 'table'): Promise<string> {
