@@ -52,7 +52,7 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'Only in quorate, which limits the memory and connections of clients.',
   },
   {
-    names: ['quorate_memory_planned_bytes', 'quorate_memory_used_bytes'],
+    names: ['quorate_memory_*'],
     kind: 'additional',
     reason: 'Only in quorate, which divides its memory among its consumers.',
   },

@@ -78,6 +78,8 @@ export interface MemberView {
 
 export interface StatusView {
   readonly version: string;
+  /** quorate's release. undefined for etcd, and while the member's metrics have not been read. */
+  readonly release?: string | undefined;
   readonly leader: string;
   readonly term: number;
   readonly raftIndex: number;

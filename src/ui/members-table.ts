@@ -4,7 +4,7 @@ import { el, setText, setTitle } from './dom.ts';
 import { bytes, count, NONE, percent, seconds } from './format.ts';
 import { lag, roundTrip } from './readings.ts';
 
-const COLUMNS = ['Member', 'Role', 'Term', 'Applied index', 'Lag', 'Round trip', 'Database', 'etcd API'] as const;
+const COLUMNS = ['Member', 'Role', 'Term', 'Applied index', 'Lag', 'Round trip', 'Database', 'Release'] as const;
 type Column = (typeof COLUMNS)[number];
 const NUMERIC: ReadonlySet<Column> = new Set(['Term', 'Applied index', 'Lag', 'Round trip', 'Database']);
 
@@ -89,8 +89,13 @@ function fill(row: MemberRow, cluster: ClusterView, member: MemberView): void {
   set('Lag', count(behind));
   set('Round trip', isSelf ? 'this member' : seconds(roundTrip(member)));
   row.cells.get('Round trip')?.classList.toggle('muted', isSelf);
-  set('etcd API', status?.version ?? NONE);
+  set('Release', releaseOf(status));
   fillDatabase(row, member);
+}
+
+function releaseOf(status: StatusView | undefined): string {
+  if (status === undefined) return NONE;
+  return status.release === undefined ? `etcd API ${status.version}` : `quorate ${status.release}`;
 }
 
 function fillDatabase({ database, meter }: MemberRow, { status }: MemberView): void {

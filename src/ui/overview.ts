@@ -91,7 +91,8 @@ export class Overview {
     if (self?.status !== undefined) this.#tile('Space', bytes(self.status.quotaUsedBytes), freeSpace(self.status));
     const { value, note } = integrityTile(metrics, now);
     this.#tile('Damage', value, note);
-    this.#tile('Memory', bytes(memory), `${percent(cpu)} CPU`);
+    const limit = metrics && total(metrics, 'quorate_memory_limit_bytes');
+    this.#tile('Memory', bytes(memory), `of ${bytes(limit)}; ${percent(cpu)} CPU`);
     const uptime = started === undefined ? NONE : duration(now - started);
     this.#tile('Uptime', uptime, self === undefined ? '' : nameOf(self));
   }

@@ -58,7 +58,7 @@ export function figures(before: Reading | undefined, now: Reading): Figures {
       events: perSecond('etcd_debugging_mvcc_events_total'),
       applied: perSecond('etcd_server_proposals_applied_total'),
       cpu: percent(perSecond('process_cpu_seconds_total')),
-      memory: read(now, 'process_resident_memory_bytes'),
+      memory: read(now, 'quorate_memory_anonymous_bytes'),
       watchers: read(now, 'etcd_debugging_mvcc_watcher_total'),
       fsync: quantileOf(0.99, 'etcd_disk_wal_fsync_duration_seconds', before, now),
       commit: quantileOf(0.99, 'etcd_disk_backend_commit_duration_seconds', before, now),

@@ -50,12 +50,29 @@ export class UnaryClient {
    * `url` is http or https. Rejects with an EtcdError for an error status, or with an Error if no valid response
    * arrives.
    */
-  async call(url: string, call: UnaryRequest): Promise<Uint8Array> {
+  call(url: string, call: UnaryRequest): Promise<Uint8Array> {
+    return this.#withSession(url, (session) => this.#exchange(session, call));
+  }
+
+  /** A plain GET on the same connection. Resolves to the body, whatever the HTTP status. */
+  get(url: string, path: string, timeoutMs: number): Promise<string> {
+    return this.#withSession(url, async (session) => {
+      const stream = session.request({ ':path': path }, { signal: AbortSignal.timeout(timeoutMs) });
+      let body = '';
+      for await (const chunk of stream.setEncoding('utf8')) {
+        body += chunk as string;
+        if (body.length > RESPONSE_BYTES_MAX) throw new Error(`response exceeds ${RESPONSE_BYTES_MAX} bytes`);
+      }
+      return body;
+    });
+  }
+
+  async #withSession<T>(url: string, use: (session: ClientHttp2Session) => Promise<T>): Promise<T> {
     const pooled = this.#session(url);
     pooled.calls++;
     pooled.cancelIdle();
     try {
-      return await this.#exchange(pooled.session, call);
+      return await use(pooled.session);
     } finally {
       pooled.calls--;
       if (pooled.calls === 0) pooled.cancelIdle = this.#options.clock.after(IDLE_MS, () => pooled.session.close());

@@ -2,6 +2,7 @@
 import type { LookupFunction } from 'node:net';
 import type { TlsEndpoint } from '#adapters/platform/tls/tls-endpoint.ts';
 import { concatBytes } from '#core/base/bytes.ts';
+import { QUORATE_VERSION } from '#adapters/config/version.ts';
 import { rangeOf } from '#core/apply/range-of.ts';
 import { decodeKeyValue, type KeyValue } from '#core/gen/mvccpb.ts';
 import {
@@ -14,6 +15,7 @@ import {
 import { MaintenanceService } from '#core/gen/services.ts';
 import type { ClusterSource, KnownMember, OwnView } from '#adapters/http/ui/cluster-source.ts';
 import type { FirstKeyRequest } from '#adapters/http/ui/objects.ts';
+import { PeerReleases } from '#adapters/http/ui/peer-releases.ts';
 import { Dashboard } from '#adapters/http/ui/dashboard.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import { UnaryClient } from '#adapters/rpc/unary-client.ts';
@@ -72,6 +74,7 @@ class MemberSource implements ClusterSource {
   readonly #server: ShownServer;
   readonly #maintenance: MaintenanceApi;
   readonly #client: UnaryClient;
+  readonly #releases: PeerReleases;
   readonly #kv: KvApi;
   readonly #usage: UsageMonitor;
   readonly #backup: BackupOverview | undefined;
@@ -83,6 +86,7 @@ class MemberSource implements ClusterSource {
     this.#backup = listBackup && new BackupOverview(listBackup, clock, server.logger);
     this.#maintenance = maintenance;
     this.#client = new UnaryClient({ clock, tls, lookup });
+    this.#releases = new PeerReleases(clock, (url, timeoutMs) => this.#client.get(url, '/metrics', timeoutMs));
   }
 
   close(): void {
@@ -110,7 +114,7 @@ class MemberSource implements ClusterSource {
       })),
       members: cluster.members().map((member) => this.#known(member)),
       authEnabled: auth.enabled,
-      status: statusView(this.#maintenance.ownStatus(), this.#server.core.quotaUsedBytes()),
+      status: statusView(this.#maintenance.ownStatus(), this.#server.core.quotaUsedBytes(), QUORATE_VERSION),
       ...(this.#backup !== undefined && { backups: this.#backup.view }),
     };
   }
@@ -142,7 +146,7 @@ class MemberSource implements ClusterSource {
           ...(token !== undefined && { metadata: { token } }),
           timeoutMs: timeoutMs / urls.length,
         });
-        return statusView(decodeStatusResponse(bytes), this.#server.core.quotaUsedBytes());
+        return statusView(decodeStatusResponse(bytes), this.#server.core.quotaUsedBytes(), this.#releases.of(url));
       } catch (error) {
         failure = error;
       }
@@ -168,8 +172,9 @@ class MemberSource implements ClusterSource {
 }
 
 /** Status has no field for `quotaUsedBytes`. All members hold the same data, so this member's count stands for theirs. */
-function statusView(status: StatusResponseInit, quotaUsedBytes: number): StatusView {
+function statusView(status: StatusResponseInit, quotaUsedBytes: number, release: string | undefined): StatusView {
   return {
+    release,
     version: status.version ?? '',
     leader: (status.leader ?? 0n).toString(16),
     term: status.raftTerm ?? 0,

@@ -101,8 +101,10 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a three-member cluster', () =>
       await expectText(row.locator('[data-label="Applied index"]'), /^[\d,]+$/);
       await expectText(row.locator('[data-label=Lag]'), /^\d+$/);
       await expectText(row.locator('[data-label=Database]'), /[kM]B/);
+      await expectText(row.locator('[data-label=Release]'), /^quorate \d+\.\d+\.\d+/);
     }
     await expectText(page.locator('[data-tile=Leader] strong'), leader.name);
+    await expectText(page.locator('[data-tile=Memory]'), /\d MBof [\d.]+ [MGT]B/);
     await expectText(page.locator('.health'), '3 of 3 members answer');
 
     const chart = page.getByRole('region', { name: 'Requests', exact: true });

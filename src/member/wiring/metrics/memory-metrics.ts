@@ -23,6 +23,12 @@ export function collectMemoryMetrics(
   member: LocalMember,
   pool: MemoryPool,
 ): void {
+  registry
+    .gauge('quorate_memory_limit_bytes', "The memory limit, or else the machine's memory.")
+    .collect(() => plan.availableBytes);
+  registry
+    .gauge('quorate_memory_anonymous_bytes', 'Resident memory that the kernel cannot evict.')
+    .collect(anonymousMemoryBytes);
   const planned = registry.gauges('quorate_memory_planned_bytes', 'Memory that each consumer may use.', ['consumer']);
   for (const name of CONSUMERS) planned.with(name).collect(() => plan.consumers[name]);
 
