@@ -1,6 +1,6 @@
 /** What the chart does with the objects of an installed release: Helm on a real control plane with simulated nodes. */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -102,6 +102,31 @@ describe.skipIf(
     await helm('install', 'new', CHART);
     await helm('upgrade', 'new', CHART);
     expect(await storageOf('new')).toEqual(['26Gi', '8589934592']);
+  });
+
+  test('the runbook enlarges the claims and their template, and keeps the pods', { timeout: 300_000 }, async () => {
+    const create = (object: object): Promise<string> => run(kubectlPath, ['create', '-f', '-'], JSON.stringify(object));
+    const get = (kind: string, field: string): Promise<string> =>
+      kubectl('get', '-n=my-app', kind, `-o=jsonpath={.items[*]${field}}`);
+    const storageClass = { apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: 'growing' } };
+    await create({ ...storageClass, provisioner: 'example.com/none', allowVolumeExpansion: true });
+    for (const name of ['a', 'b', 'c']) {
+      const spec = { storageClassName: 'growing', capacity: { storage: '26Gi' }, accessModes: ['ReadWriteOnce'] };
+      await create({ apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name }, spec: { ...spec, hostPath: { path: `/${name}` } } });
+    }
+    await helm('install', 'quorate', CHART, '-n=my-app', '--create-namespace', '--set=persistence.storageClass=growing');
+    await expect.poll(() => get('pvc', '.status.phase'), { interval: 2000 }).toBe('Bound Bound Bound');
+    await expect.poll(() => get('pods', '.metadata.name'), POLL).toBe('quorate-0 quorate-1 quorate-2');
+    const pods = await get('pods', '.metadata.uid');
+
+    const cwd = join(CHART, '../../..');
+    const commands = /### Enlarging a Helm volume[^]*?```sh([^`]+)/.exec(readFileSync(join(cwd, 'docs/operations.md'), 'utf8'))![1]!;
+    const env = { ...process.env, KUBECONFIG: plane.kubeconfig, PATH: `${join(kubectlPath, '..')}:${process.env['PATH']}` };
+    await promisify(execFile)('bash', ['-ec', commands], { cwd, env });
+    expect(await get('pvc', '.spec.resources.requests.storage')).toBe('50Gi 50Gi 50Gi');
+    expect(await get('statefulsets', '.spec.volumeClaimTemplates[0].spec.resources.requests.storage')).toBe('50Gi');
+    await expect.poll(() => get('statefulsets', '.status.updatedReplicas'), POLL).toBe('3');
+    expect(await get('pods', '.metadata.uid')).toBe(pods);
   });
 
   test.skipIf(lacks(releaseCommit('0.4.0')))('an upgrade from 0.4.0 keeps the volume size and the quota', async () => {

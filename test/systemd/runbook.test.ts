@@ -236,6 +236,7 @@ describe.skipIf(lacks(SYSTEMD, ETCD))('on real systemd', () => {
     await restoreFromSurvivor(cluster);
     await loseQuorum(cluster);
     expect([...followed].sort()).toEqual([...runbook.keys()].sort());
-    expect(PAGES.match(/^```sh$/gm)).toHaveLength(runbook.size);
+    // A block with a need is for another kind of installation.
+    expect(PAGES.match(/(?<!<!-- needs: .*\n\n)^```sh$/gm)).toHaveLength(runbook.size);
   });
 });
