@@ -296,21 +296,26 @@ async function atRevision(client: RawClient, revision: bigint): Promise<void> {
   });
 }
 
-/** Writes keys sequentially until stopped, and records which writes were acknowledged. */
+/** Writes new keys until stopped, and records which writes were acknowledged. */
 export class Writer {
   readonly acknowledged: string[] = [];
   readonly #prefix: string;
   readonly #clients: () => RawClient[];
   #stopped = false;
-  #ended: Promise<void> = Promise.resolve();
+  #ended: Promise<unknown> = Promise.resolve();
+  /** No key is written twice, because an unacknowledged write may still take effect. */
+  #count = 0;
+  readonly #pace: { readonly loops: number; readonly pauseMs: number };
 
-  constructor(prefix: string, clients: () => RawClient[]) {
+  constructor(prefix: string, clients: () => RawClient[], pace = { loops: 1, pauseMs: 0 }) {
+    this.#pace = pace;
     this.#prefix = prefix;
     this.#clients = clients;
   }
 
   start(): this {
-    this.#ended = this.#run();
+    this.#stopped = false;
+    this.#ended = Promise.all(Array.from({ length: this.#pace.loops }, () => this.#run()));
     return this;
   }
 
@@ -320,23 +325,25 @@ export class Writer {
     return this.acknowledged;
   }
 
-  /** Returns the writes acknowledged so far that `client` cannot find. */
+  /** Returns the writes acknowledged so far that `client` lacks, or returns with another value. */
   async missing(client: RawClient): Promise<string[]> {
     const acknowledged = [...this.acknowledged];
     const { kvs } = await client.range({ key: this.#prefix, range_end: `${this.#prefix}~` });
-    const found = new Set(kvs.map(({ key }) => text(key)));
-    return acknowledged.filter((key) => !found.has(key));
+    const found = new Map(kvs.map(({ key, value }) => [text(key), text(value)]));
+    return acknowledged.filter((key) => found.get(key) !== `value ${Number(key.slice(this.#prefix.length))}`);
   }
 
   async #run(): Promise<void> {
-    for (let i = 0; !this.#stopped; i++) {
+    while (!this.#stopped) {
+      const i = this.#count++;
       const clients = this.#clients();
       const client = clients[i % clients.length];
-      if (client === undefined) throw new Error('no member to write to');
       const key = `${this.#prefix}${String(i).padStart(6, '0')}`;
       try {
+        if (client === undefined) throw new Error('no member runs');
         await client.put({ key, value: `value ${i}` }, { timeoutMs: 1500 });
         this.acknowledged.push(key);
+        if (this.#pace.pauseMs > 0) await sleep(this.#pace.pauseMs);
       } catch {
         await sleep(20);
       }

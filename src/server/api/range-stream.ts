@@ -5,6 +5,7 @@ import { validateRange } from '#core/apply/validate.ts';
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import { SegmentWriter } from '#core/base/segment-writer.ts';
 import { SortOrder, SortTarget, type RangeRequest } from '#core/gen/rpc.ts';
+import { hasFilters } from '#core/mvcc/range.ts';
 import type { RangeChunk } from '#core/mvcc/range-stream.ts';
 import type { PermittedRange } from '../callers/authenticator.ts';
 import type { Caller } from '../callers/caller.ts';
@@ -130,10 +131,5 @@ function refuseUnsupported(request: RangeRequest): void {
   const isOrdered =
     sortOrder === SortOrder.DESCEND || (sortOrder === SortOrder.ASCEND && sortTarget !== SortTarget.KEY);
   if (isOrdered) throw new EtcdError(Code.Unimplemented, 'RangeStream does not support custom sort orders');
-  const hasFilter =
-    request.minModRevision !== 0 ||
-    request.maxModRevision !== 0 ||
-    request.minCreateRevision !== 0 ||
-    request.maxCreateRevision !== 0;
-  if (hasFilter) throw new EtcdError(Code.Unimplemented, 'RangeStream does not support revision filters');
+  if (hasFilters(request)) throw new EtcdError(Code.Unimplemented, 'RangeStream does not support revision filters');
 }

@@ -11,7 +11,7 @@ import { hold } from '../checks/violation.ts';
 import { saveSnapshot } from '../initial-snapshot.ts';
 import { Fleet, TIMEOUT_MS } from './fleet.ts';
 import { INITIAL_MEMBERS, NEEDS_ETCD, type StepName, STEPS } from './steps.ts';
-import { Traffic } from './traffic.ts';
+import { Writer } from '../../support/test-cluster.ts';
 
 export interface OperatorOptions {
   /** The size of the data with which each round starts. */
@@ -52,7 +52,7 @@ export class OperatorFaults implements FaultType {
     const kinds: readonly ServerKind[] = etcdMissing() === undefined ? ['quorate', 'quorate', 'etcd'] : ['quorate'];
     const steps = chooseSteps(this.#options.steps, random, kinds);
     const fleet = new Fleet(directory, note);
-    const traffic = new Traffic(() => fleet.running.map(({ client }) => client));
+    const traffic = new Writer('written/', () => fleet.running.map(({ client }) => client), { loops: 3, pauseMs: 10 });
     let kills = 0;
     try {
       await fleet.restore(
@@ -73,11 +73,11 @@ export class OperatorFaults implements FaultType {
         await expectAgreement(fleet, traffic);
         note(`${name}: all have the same data`);
       }
-      await until('enough writes', () => traffic.acknowledged > WRITES_MIN, TIMEOUT_MS);
+      await until('enough writes', () => traffic.acknowledged.length > WRITES_MIN, TIMEOUT_MS);
       await traffic.stop();
       await expectAgreement(fleet, traffic);
-      this.acknowledged += traffic.acknowledged;
-      return `${steps.join(', ')}: ${traffic.acknowledged} writes acknowledged, ${kills} kills`;
+      this.acknowledged += traffic.acknowledged.length;
+      return `${steps.join(', ')}: ${traffic.acknowledged.length} writes acknowledged, ${kills} kills`;
     } finally {
       await traffic.stop();
       await fleet.stop();
@@ -157,7 +157,7 @@ class Killer {
 }
 
 /** Checks that every member has all acknowledged writes, and that their hashes are equal at a common revision. */
-async function expectAgreement(fleet: Fleet, traffic: Traffic): Promise<void> {
+async function expectAgreement(fleet: Fleet, traffic: Writer): Promise<void> {
   const deadlineMs = Date.now() + AGREE_MS;
   for (;;) {
     try {
@@ -184,7 +184,7 @@ async function expectAgreement(fleet: Fleet, traffic: Traffic): Promise<void> {
     }
   }
   for (const { name, kind, client } of fleet.members) {
-    const before = traffic.acknowledged;
+    const before = traffic.acknowledged.length;
     const missing = await eventually('reading the acknowledged writes', () => traffic.missing(client), TIMEOUT_MS);
     hold(
       missing.length === 0,

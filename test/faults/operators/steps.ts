@@ -2,13 +2,12 @@
 import type { SeededRandom } from '#core/base/random.ts';
 import { pick } from '../../support/pick.ts';
 import type { ServerKind } from '../../support/server-process.ts';
-import type { ClusterMember } from '../../support/test-cluster.ts';
+import type { ClusterMember, Writer } from '../../support/test-cluster.ts';
 import type { Fleet } from './fleet.ts';
-import type { Traffic } from './traffic.ts';
 
 export interface StepDeps {
   readonly fleet: Fleet;
-  readonly traffic: Traffic;
+  readonly traffic: Writer;
   readonly random: SeededRandom;
   /** The kinds of server that can be members. */
   readonly kinds: readonly ServerKind[];

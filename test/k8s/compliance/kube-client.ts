@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type IncomingMessage, request as plainRequest } from 'node:http';
 import { Agent, request } from 'node:https';
-import type { Duplex } from 'node:stream';
+import { WebSocket } from 'ws';
 import { StreamInbox } from '../../support/stream-inbox.ts';
 import { at, type KubeList, type KubeObject, type WatchEvent } from './kube-object.ts';
 import type { Access } from './kubeconfig.ts';
@@ -155,32 +155,19 @@ export class KubeClient {
     });
   }
 
-  /** Switches a connection to another protocol, as exec does. */
-  upgrade(
-    path: string,
-    query: URLSearchParams,
-    headers: Readonly<Record<string, string>>,
-  ): Promise<{ socket: Duplex; head: Buffer; response: IncomingMessage }> {
-    return new Promise((resolve, reject) => {
-      const outgoing = this.#request(
-        'GET',
-        `${path}?${query.toString()}`,
-        {},
-        // A kubelet refuses a request that accepts only JSON, with 406.
-        { connection: 'Upgrade', accept: '*/*', ...headers },
-        (response) => {
-          void textOf(response).then(
-            (text) => reject(new KubeError('UPGRADE', path, response.statusCode ?? 0, parsed(text))),
-            reject,
-          );
-        },
-      );
-      outgoing.once('upgrade', (response, socket, head) => resolve({ socket, head, response }));
-      outgoing.once('error', reject);
-      outgoing.setTimeout(TIMEOUT_MS, () =>
-        outgoing.destroy(new Error(`${path}: no response within ${TIMEOUT_MS} ms`)),
-      );
-      outgoing.end();
+  /** A refused handshake emits a KubeError. */
+  webSocket(path: string, protocol: string): WebSocket {
+    const { token } = this.#access;
+    const socket = new WebSocket(new URL(path, this.#url), protocol, {
+      ...(this.#url.protocol === 'https:' && { agent: this.#agent }),
+      // A kubelet refuses a request that accepts only JSON, with 406.
+      headers: { accept: '*/*', ...(token !== undefined && { authorization: `Bearer ${token}` }) },
+      perMessageDeflate: false,
+    });
+    return socket.once('unexpected-response', (_, response) => {
+      void textOf(response)
+        .catch(String)
+        .then((text) => socket.emit('error', new KubeError('UPGRADE', path, response.statusCode ?? 0, parsed(text))));
     });
   }
 

@@ -1,9 +1,10 @@
+import type { IncomingMessage } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { at, type Fields, type KubeObject, pathOf } from '../kube-object.ts';
 import type { KubeClient } from '../kube-client.ts';
-import { acceptOf, CHANNEL, closeFrame, EXEC_PROTOCOL, messageFrame } from '../web-socket.ts';
+import { serveExec } from '../exec.ts';
 
 /** A certificate for 127.0.0.1 with its key, as PEM. */
 export interface Identity {
@@ -32,11 +33,9 @@ export class KubeletEndpoint {
       );
     });
     server.on('upgrade', (request, socket) => {
-      void this.#exec(request.url ?? '', String(request.headers['sec-websocket-key']), socket).catch(
-        (error: unknown) => {
-          socket.end(`HTTP/1.1 500 Internal Server Error\r\ncontent-length: 0\r\nx-error: ${String(error)}\r\n\r\n`);
-        },
-      );
+      void this.#exec(request, socket).catch((error: unknown) => {
+        socket.end(`HTTP/1.1 500 Internal Server Error\r\ncontent-length: 0\r\nx-error: ${String(error)}\r\n\r\n`);
+      });
     });
   }
 
@@ -57,22 +56,14 @@ export class KubeletEndpoint {
   }
 
   /** `/exec/namespace/pod/container?command=...` */
-  async #exec(url: string, key: string, socket: Duplex): Promise<void> {
+  async #exec(request: IncomingMessage, socket: Duplex): Promise<void> {
+    const { url = '' } = request;
     const { pathname, searchParams } = new URL(url, 'https://kubelet');
     const [, what, namespace, name] = pathname.split('/');
     if (what !== 'exec') throw new Error(`nothing at ${url}`);
     const pod = await this.#client.get(pathOf('v1', 'pods', namespace, name));
     const output = outputOf(pod, searchParams.getAll('command'));
-    socket.write(
-      `HTTP/1.1 101 Switching Protocols\r\nupgrade: websocket\r\nconnection: Upgrade\r\n` +
-        `sec-websocket-accept: ${acceptOf(key)}\r\nsec-websocket-protocol: ${EXEC_PROTOCOL}\r\n\r\n`,
-    );
-    const send = (channel: number, text: string): void => {
-      socket.write(messageFrame(Buffer.concat([Buffer.of(channel), Buffer.from(text)])));
-    };
-    send(CHANNEL.stdout, output);
-    send(CHANNEL.error, JSON.stringify({ metadata: {}, status: 'Success' }));
-    socket.end(closeFrame());
+    serveExec(request, socket, output);
   }
 }
 

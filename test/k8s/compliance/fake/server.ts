@@ -6,7 +6,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { WatchEvent } from '../kube-object.ts';
-import { acceptOf, CHANNEL, closeFrame, EXEC_PROTOCOL, messageFrame } from '../web-socket.ts';
+import { serveExec } from '../exec.ts';
 import { type Behaviour, type FakeRequest, parsePath, CorrectBehaviour, watchFilter } from './behaviour.ts';
 import { Controllers, type Intervals } from './controllers.ts';
 import { type Change, FakeStore } from './store.ts';
@@ -109,15 +109,6 @@ export class FakeApiServer {
       socket.end('HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n');
       return;
     }
-    socket.write(
-      `HTTP/1.1 101 Switching Protocols\r\nupgrade: websocket\r\nconnection: Upgrade\r\n` +
-        `sec-websocket-accept: ${acceptOf(String(request.headers['sec-websocket-key']))}\r\nsec-websocket-protocol: ${EXEC_PROTOCOL}\r\n\r\n`,
-    );
-    const send = (channel: number, text: string): void => {
-      socket.write(messageFrame(Buffer.concat([Buffer.of(channel), Buffer.from(text)])));
-    };
-    send(CHANNEL.stdout, this.#behaviour.output(pod, searchParams.getAll('command')));
-    send(CHANNEL.error, JSON.stringify({ status: 'Success' }));
-    socket.end(closeFrame());
+    serveExec(request, socket, this.#behaviour.output(pod, searchParams.getAll('command')));
   }
 }
