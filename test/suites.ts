@@ -17,6 +17,7 @@ const EXTENDED = [
   'attack/*',
   'doctor/campaign',
   'faults/damage',
+  'faults/every-fault',
   'faults/memory',
   'integration/api/huge-range',
   'integration/cluster-commands/at-once',
@@ -38,6 +39,7 @@ const EXTENDED = [
   'operator/campaign',
   'overload/mechanisms',
   'sim/mutations',
+  'sim/new-seeds',
 ].map((name) => `test/${name}.long.test.ts`);
 
 export const SUITES: Readonly<Record<string, Suite>> = {

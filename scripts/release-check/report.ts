@@ -6,6 +6,9 @@ export interface PartResult {
   readonly outcome: 'passed' | 'failed' | 'skipped';
   readonly detail: string;
   readonly skippedTests: readonly string[];
+  readonly seconds?: number;
+  /** An earlier run produced it, on the same sources. */
+  readonly isResumed?: boolean;
 }
 
 export const EXIT_FAILED = 1;
@@ -24,9 +27,15 @@ export function summary(results: readonly PartResult[], unselected: readonly str
   const lines = results.flatMap(({ name, skippedTests }) =>
     skippedTests.length === 0 ? [] : [`Skipped in ${name}:`, ...skippedTests.map((test) => `  ${test}`), ''],
   );
-  lines.push(...results.map(({ name, outcome, detail }) => `${outcome.padEnd(8)}${name}: ${detail}`));
+  lines.push(...results.map(lineOf));
   if (unselected.length > 0) lines.push(`not selected: ${unselected.join(', ')}`);
   return lines.join('\n');
+}
+
+function lineOf({ name, outcome, detail, seconds, isResumed }: PartResult): string {
+  const time =
+    seconds === undefined ? '' : ` (${(seconds / 60).toFixed(1)} min${isResumed ? ', in an earlier run' : ''})`;
+  return `${outcome.padEnd(8)}${name}: ${detail}${time}`;
 }
 
 export function exitStatus(results: readonly PartResult[]): number {

@@ -10,9 +10,11 @@ import { startQuorate } from '../support/quorate-process.ts';
 import { RawClient, RpcError } from '../support/raw-client.ts';
 import { startEtcd } from '../support/real-etcd.ts';
 import type { ServerProcess } from '../support/server-process.ts';
+import { campaignSeed } from '../support/test-length.ts';
 
-/** AUTH_SEED and AUTH_OPS select a different run. */
-const RUNS = process.env['AUTH_SEED'] === undefined ? [1, 2] : [Number(process.env['AUTH_SEED'])];
+/** SEED and AUTH_OPS select a different run. */
+const SEED = campaignSeed('differential auth', 1);
+const RUNS = [SEED, SEED + 1];
 const OPERATIONS = Number(process.env['AUTH_OPS'] ?? 400);
 const USERS = ['u0', 'u1', 'u2', 'root'];
 const ROLES = ['r0', 'r1', 'r2', 'root'];

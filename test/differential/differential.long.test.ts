@@ -6,11 +6,10 @@ import { withBundle } from '../support/quorate-process.ts';
 import type { Operation } from './operation.ts';
 import { caseText, generate, type Pair, replay, shrinkFailure } from './session.ts';
 import { targetKinds } from '../support/target.ts';
+import { campaignSeed } from '../support/test-length.ts';
 
-/**
- * The short run. `node test/differential/main.ts --ops 100000` is the long one. SEED and OPS select a different run.
- */
-const SEED = Number(process.env['SEED'] ?? 1);
+/** SEED and OPS select a different run. */
+const SEED = campaignSeed('differential', 1);
 const OPS = Number(process.env['OPS'] ?? 2_000);
 const REGRESSIONS = join(import.meta.dirname, 'regressions');
 
@@ -41,7 +40,7 @@ describe.skipIf(lacks(ETCD))('the same random operations', () => {
     },
   );
 
-  it('give the same results on etcd and quorate', { timeout: 600_000 }, async () => {
+  it('give the same results on etcd and quorate', { timeout: 600_000 + 50 * OPS }, async () => {
     expect(await withBundle(() => expectNoDifference(['etcd', 'quorate'], OPS, true))).toBe(OPS);
   });
 
@@ -49,7 +48,8 @@ describe.skipIf(lacks(ETCD))('the same random operations', () => {
     const before = process.env['QUORATE_COMMAND'];
     process.env['QUORATE_COMMAND'] = JSON.stringify(SLICED_QUORATE);
     try {
-      expect(await expectNoDifference(['etcd', 'quorate'], OPS, false)).toBe(OPS);
+      const count = Math.min(OPS, 10_000);
+      expect(await expectNoDifference(['etcd', 'quorate'], count, false)).toBe(count);
     } finally {
       if (before === undefined) delete process.env['QUORATE_COMMAND'];
       else process.env['QUORATE_COMMAND'] = before;

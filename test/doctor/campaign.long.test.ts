@@ -2,10 +2,11 @@
 import { expect, test, vi } from 'vitest';
 import type { CheckName, Report } from '#tools/doctor/checks.ts';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
-import { ETCD, lacks } from '../support/needs.ts';
+import { ETCD, lacks, need, optional } from '../support/needs.ts';
 import type { ServerKind } from '../support/server-process.ts';
 import { planRound, type FaultName, type Plan } from './plan.ts';
 import { runRound } from './round.ts';
+import { campaignSeed, IS_FULL_LENGTH } from '../support/test-length.ts';
 
 vi.setConfig({ testTimeout: 240_000, maxConcurrency: 3 });
 withBundleForFile();
@@ -37,6 +38,18 @@ test.concurrent('doctor detects a split cluster although its auth token is valid
   expect(outcome, detail).toBe('passed');
   expect(findings).toContainEqual(expect.stringContaining('form different clusters'));
 });
+
+test.skipIf(lacks(ETCD, optional(need('TEST_LENGTH=full', () => IS_FULL_LENGTH))))(
+  'doctor makes no false claim in three random rounds',
+  { timeout: 720_000 },
+  async () => {
+    const first = campaignSeed('doctor');
+    for (const seed of [first, first + 1, first + 2]) {
+      const { outcome, detail } = await runRound(planRound(seed), { hasLongTimeouts: true });
+      expect(outcome, `seed ${seed}: ${detail}`).toBe('passed');
+    }
+  },
+);
 
 test.concurrent('every claim of doctor about a healthy cluster is confirmed by experiment', async () => {
   const { outcome, detail, findings, trials } = await runRound(planOf(three('quorate'), []));

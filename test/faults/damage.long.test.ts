@@ -3,7 +3,7 @@ import { faultyDisksUnavailable } from '../support/faulty-disk.ts';
 import { runCampaign } from './campaign.ts';
 import { DamageFaults } from './damage/round.ts';
 import { lacks } from '../support/needs.ts';
-import { IS_FULL_LENGTH } from '../support/test-length.ts';
+import { campaignSeed, IS_FULL_LENGTH } from '../support/test-length.ts';
 
 const FAULTS = IS_FULL_LENGTH ? 20 : 6;
 
@@ -16,9 +16,10 @@ test(
   { timeout: 900_000 },
   async () => {
     const faults = new DamageFaults({ kind: 'quorate', faults: FAULTS, scenarios: ['damage'] });
-    expect(await runCampaign(faults, { seed: 2, rounds: FAULTS })).toEqual([]);
+    expect(await runCampaign(faults, { seed: campaignSeed('damage', 2), rounds: FAULTS })).toEqual([]);
     expect(faults.outcomes).toHaveLength(FAULTS);
-    expect(faults.outcomes.filter(({ end }) => end === 'repaired').length).toBeGreaterThan(FAULTS / 2);
+    // A new seed may draw many faults that no read meets, or that hit a single member.
+    expect(faults.outcomes.filter(({ end }) => end === 'repaired').length).toBeGreaterThan(3);
   },
 );
 

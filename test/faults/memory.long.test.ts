@@ -1,7 +1,6 @@
-import { randomInt } from 'node:crypto';
 import { beforeEach, expect, test } from 'vitest';
 import { lacks, optional } from '../support/needs.ts';
-import { IS_FULL_LENGTH } from '../support/test-length.ts';
+import { campaignSeed, IS_FULL_LENGTH } from '../support/test-length.ts';
 import { runCampaign } from './campaign.ts';
 import { memoryLimitsUnavailable } from './memory/cluster.ts';
 import { MemoryFaults } from './memory/round.ts';
@@ -67,7 +66,7 @@ test.for(ROUNDS > 0 ? [ROUNDS] : [])(
   'members survive %d rounds of random loads, and serve what etcd or 0.4.0 serves',
   { timeout: (ROUNDS + 1) * 300_000 },
   async (rounds) => {
-    const options = { seed: randomInt(1e6), rounds, keepGoing: true, print: console.info };
+    const options = { seed: campaignSeed('memory'), rounds, keepGoing: true, print: console.info };
     console.info(`memory faults, seed ${options.seed}`);
     expect(await runCampaign(new MemoryFaults({ loadMs: 20_000, expected: 'parity' }), options)).toEqual([]);
   },

@@ -9,7 +9,9 @@ import type { History } from './history.ts';
 import { planRound } from './plan.ts';
 import { ClusterFaults, type ClusterFaultOptions, type RoundReport } from './round.ts';
 import { lacks } from '../support/needs.ts';
+import { campaignSeed } from '../support/test-length.ts';
 
+const SEED = campaignSeed('cluster rounds', 1);
 const DEFAULTS = { kind: 'quorate', members: 3, network: 'proxy', heartbeatMs: 100, electionMs: 1000 } as const;
 
 withBundleForFile();
@@ -17,7 +19,7 @@ withBundleForFile();
 /** Injects each of the named faults once. */
 async function run(round: number, only: string[], options: Partial<ClusterFaultOptions> = {}): Promise<RoundReport> {
   const faults = new ClusterFaults({ ...DEFAULTS, only, steps: only.length, ...options });
-  expect(await runCampaign(faults, { seed: 1, firstRound: round, rounds: 1, print: console.info })).toEqual([]);
+  expect(await runCampaign(faults, { seed: SEED, firstRound: round, rounds: 1, print: console.info })).toEqual([]);
   return faults.reports[0] as RoundReport;
 }
 

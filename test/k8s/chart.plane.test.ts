@@ -112,16 +112,34 @@ describe.skipIf(
     await create({ ...storageClass, provisioner: 'example.com/none', allowVolumeExpansion: true });
     for (const name of ['a', 'b', 'c']) {
       const spec = { storageClassName: 'growing', capacity: { storage: '26Gi' }, accessModes: ['ReadWriteOnce'] };
-      await create({ apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name }, spec: { ...spec, hostPath: { path: `/${name}` } } });
+      await create({
+        apiVersion: 'v1',
+        kind: 'PersistentVolume',
+        metadata: { name },
+        spec: { ...spec, hostPath: { path: `/${name}` } },
+      });
     }
-    await helm('install', 'quorate', CHART, '-n=my-app', '--create-namespace', '--set=persistence.storageClass=growing');
+    await helm(
+      'install',
+      'quorate',
+      CHART,
+      '-n=my-app',
+      '--create-namespace',
+      '--set=persistence.storageClass=growing',
+    );
     await expect.poll(() => get('pvc', '.status.phase'), { interval: 2000 }).toBe('Bound Bound Bound');
     await expect.poll(() => get('pods', '.metadata.name'), POLL).toBe('quorate-0 quorate-1 quorate-2');
     const pods = await get('pods', '.metadata.uid');
 
     const cwd = join(CHART, '../../..');
-    const commands = /### Enlarging a Helm volume[^]*?```sh([^`]+)/.exec(readFileSync(join(cwd, 'docs/operations.md'), 'utf8'))![1]!;
-    const env = { ...process.env, KUBECONFIG: plane.kubeconfig, PATH: `${join(kubectlPath, '..')}:${process.env['PATH']}` };
+    const commands = /### Enlarging a Helm volume[^]*?```sh([^`]+)/.exec(
+      readFileSync(join(cwd, 'docs/operations.md'), 'utf8'),
+    )![1]!;
+    const env = {
+      ...process.env,
+      KUBECONFIG: plane.kubeconfig,
+      PATH: `${join(kubectlPath, '..')}:${process.env['PATH']}`,
+    };
     await promisify(execFile)('bash', ['-ec', commands], { cwd, env });
     expect(await get('pvc', '.spec.resources.requests.storage')).toBe('50Gi 50Gi 50Gi');
     expect(await get('statefulsets', '.spec.volumeClaimTemplates[0].spec.resources.requests.storage')).toBe('50Gi');

@@ -1,15 +1,18 @@
 import { expect, test } from 'vitest';
 import { modelCheck } from './child.ts';
+import { campaignSeed } from '../support/test-length.ts';
 
 const MINUTES = process.env['WALK_MINUTES'];
 const TIMEOUT = { timeout: (Number(MINUTES ?? 0) + 15) * 60_000 };
 
 test('random walks find no violation', TIMEOUT, async () => {
+  const from = campaignSeed('random walks', 1);
   const { hasFailed, output } = await modelCheck(
     TIMEOUT,
+    `--from=${from}`,
     MINUTES === undefined ? '--walks=500' : `--minutes=${MINUTES}`,
   );
-  expect(output).toMatch(/^\d+ walks from seed 1: 0 violations;.* serves \d+/);
+  expect(output).toMatch(new RegExp(String.raw`^\d+ walks from seed ${from}: 0 violations;.* serves \d+`));
   expect(hasFailed).toBe(false);
 });
 

@@ -1,5 +1,4 @@
 /** Two lives. With OPERATOR_LIVES, as in the release check, that many on new seeds, and the planted bugs. */
-import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { expect, test, vi } from 'vitest';
 import { ETCD, lacks, need, optional } from '../support/needs.ts';
@@ -7,6 +6,7 @@ import { NAMESPACES, runCampaign, summaryOf } from './campaign.ts';
 import type { HostName } from './hosts.ts';
 import { PLANTED_BUGS } from './planted-bugs.ts';
 import { editedSources } from './program.ts';
+import { campaignSeed } from '../support/test-length.ts';
 
 const LIVES = process.env['OPERATOR_LIVES'];
 const FULL = optional(need('OPERATOR_LIVES, for the planted bugs of the operator campaign', () => LIVES !== undefined));
@@ -28,12 +28,14 @@ async function expectSurvival(host: HostName, seed: number, lives: number): Prom
 }
 
 test.skipIf(lacks(NAMESPACES))('clusters survive an ordinary operator', () =>
-  LIVES === undefined ? expectSurvival('folder', 2, 2) : expectSurvival('folder', randomInt(1, 1e9), Number(LIVES)),
+  LIVES === undefined
+    ? expectSurvival('folder', 2, 2)
+    : expectSurvival('folder', campaignSeed('operator'), Number(LIVES)),
 );
 
 test.skipIf(lacks(optional(need('KUBEADM_LIVES', () => KUBEADM_LIVES > 0)), NAMESPACES, ETCD))(
   'kubeadm clusters survive an ordinary operator',
-  () => expectSurvival('kubeadm', randomInt(1, 1e9), KUBEADM_LIVES),
+  () => expectSurvival('kubeadm', campaignSeed('kubeadm operator'), KUBEADM_LIVES),
 );
 
 test.for(PLANTED_BUGS)('the planted bug $name fits the sources', (bug) => {

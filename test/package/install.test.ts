@@ -111,6 +111,18 @@ describe('the npm package', { timeout: INSTALL_MS }, () => {
     }
   }
 
+  // TLS depends on private fields of Node (ADR 11).
+  for (const line of IS_FULL_LENGTH ? SUPPORTED : []) {
+    test(`the server passes the TLS tests on Node ${line}`, async () => {
+      const [, ...args] = JSON.parse(process.env['QUORATE_COMMAND'] ?? '') as string[];
+      const command = JSON.stringify([join(tools, `node_modules/node${line}/bin/node`), ...args]);
+      const own = Object.entries(process.env).filter(([name]) => !/^(TEST_|VITEST|TARGET$)/.test(name));
+      const env = { ...Object.fromEntries(own), QUORATE_COMMAND: command, NO_COLOR: '1' };
+      const { stdout } = await run('npm', ['run', '--silent', 'unit', '--', 'test/conformance/tls'], REPO, env);
+      expect(stdout).toMatch(/Tests +\d+ passed/);
+    });
+  }
+
   test('`npm start` in a fresh clone serves requests, with npm 12', async () => {
     await run('git', ['clone', '--quiet', `file://${REPO}`, join(work, 'clone')], work, process.env);
     const npm = join(tools, 'node_modules/npm-tool/bin/npm-cli.js');

@@ -1,10 +1,10 @@
 /** Runs only with SOAK_MINUTES, as in the release check. */
-import { randomInt } from 'node:crypto';
 import { expect, test, vi } from 'vitest';
 import { lacks, LINUX, need, optional } from '../support/needs.ts';
 import { LEAKS, type Leak } from './cluster.ts';
 import { failuresOf, report } from './report.ts';
 import { MINUTES_MIN, RATE, soak, type SoakResult } from './soak.ts';
+import { campaignSeed } from '../support/test-length.ts';
 
 const MINUTES = process.env['SOAK_MINUTES'];
 const WANTED = optional(need('SOAK_MINUTES, for the soak', () => MINUTES !== undefined));
@@ -13,7 +13,7 @@ const WANTED = optional(need('SOAK_MINUTES, for the soak', () => MINUTES !== und
 vi.setConfig({ testTimeout: 0 });
 
 async function run(minutes: number, leaks: readonly Leak[]): Promise<SoakResult> {
-  const result = await soak({ minutes, rate: RATE, seed: randomInt(1e6), leaks, log: console.log });
+  const result = await soak({ minutes, rate: RATE, seed: campaignSeed('soak'), leaks, log: console.log });
   console.log(report(result));
   return result;
 }

@@ -45,6 +45,10 @@ export function ability(what: string, file: string, ...args: string[]): Need {
 export const LINUX: Need = need('Linux', () => process.platform === 'linux');
 export const ROOT: Need = need('root', () => process.geteuid?.() === 0);
 export const ETCD: Need = () => (etcdBinDir() === undefined ? NO_ETCD : undefined);
+/** grpc-js differs from etcd on the wire (ADR 3). */
+export const OWN_TRANSPORT: Need = optional(
+  need('the default transport', () => process.env['QUORATE_TRANSPORT'] !== 'grpc-js'),
+);
 
 /** An etcd of this series (`3.6`) or a later one. CI has only 3.5. */
 export function etcdSince(series: string): Need {

@@ -1,9 +1,10 @@
 /** Hand-built gRPC requests that a client library never sends or exposes, and the server's responses to them. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
-import { describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { HpackDecoder } from '#adapters/rpc/h2/hpack-decoder.ts';
 import { until } from '../../support/until.ts';
+import { lacks, OWN_TRANSPORT } from '../../support/needs.ts';
 import { describeTargets, type TargetGetter } from '../../support/target.ts';
 import {
   data,
@@ -89,6 +90,10 @@ const refused = (http: string, code: string, text: string): CallResult => ({
 });
 const OK: CallResult = { http: '200', code: '0', message: undefined, reset: undefined };
 const RESET: CallResult = { http: undefined, code: undefined, message: undefined, reset: E.Protocol };
+
+beforeEach(({ skip }) => {
+  skip(lacks(OWN_TRANSPORT));
+});
 
 describeTargets('a gRPC request', (target) => {
   const range = (changes: Changes, body: Uint8Array = message(RANGE_A)): Promise<CallResult> =>

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { expectError } from '../../support/expect-error.ts';
 import { http } from '../../support/http.ts';
 import { block, frame, headers, message, T, uint32 } from '../../support/h2-frames.ts';
+import { lacks, OWN_TRANSPORT } from '../../support/needs.ts';
 import { describeTargets } from '../../support/target.ts';
 import { FrameClient } from '../rpc-transport/frame-client.ts';
 import { plainEvent, text, under } from '../../support/values.ts';
@@ -192,7 +193,8 @@ describeTargets('lease keep-alive', (target) => {
     stream.cancel();
   });
 
-  it("a stream that the client cancels is counted in the gRPC metrics under etcd's status code", async () => {
+  it("a stream that the client cancels is counted in the gRPC metrics under etcd's status code", async ({ skip }) => {
+    skip(lacks(OWN_TRANSPORT));
     const { client, server } = target();
     const count = async (): Promise<number> => {
       const { body } = await http(`${server.clientUrl}/metrics`);

@@ -1,10 +1,9 @@
 /** Clients that send slightly or entirely malformed frames must not harm the server or its other clients. */
 
-import { randomInt } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
-import { IS_FULL_LENGTH } from '../../support/test-length.ts';
+import { campaignSeed } from '../../support/test-length.ts';
 import { WAIT_MS } from '../../support/until.ts';
 import { waitFor } from '../../support/wait-for.ts';
 import { EchoClient } from './echo-client.ts';
@@ -24,8 +23,8 @@ import {
   uint32,
 } from './frame-client.ts';
 
-/** FUZZ_SEED repeats a run; FUZZ_ROUNDS makes it longer. */
-const SEED = Number(process.env['FUZZ_SEED'] ?? (IS_FULL_LENGTH ? randomInt(2 ** 31) : 1));
+/** SEED repeats a run; FUZZ_ROUNDS makes it longer. */
+const SEED = campaignSeed('HTTP/2 fuzzer', 1);
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 400);
 
 const METHODS = ['Now', 'Later', 'Chat', 'Hold', 'Paused', 'Count', 'Fail', 'Bug', 'Nope', 'BadStream', 'Stall'];
@@ -124,7 +123,7 @@ class Fuzzer {
 }
 
 it(
-  `keeps serving a valid client and leaks no stream during ${ROUNDS} fuzzed HTTP/2 connections (FUZZ_SEED=${SEED})`,
+  `keeps serving a valid client and leaks no stream during ${ROUNDS} fuzzed HTTP/2 connections (SEED=${SEED})`,
   { timeout: 60_000 + ROUNDS * 50 },
   async () => {
     const server = await startEchoServer((options) => new H2Transport(options));

@@ -1,4 +1,4 @@
-/** quorate accepts the generated chains that etcd accepts, and no others. CHAIN_SEED selects other combinations. */
+/** quorate accepts the generated chains that etcd accepts, and no others. SEED selects other combinations. */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect, createSecureContext, createServer, DEFAULT_CIPHERS, type TLSSocket } from 'node:tls';
@@ -14,8 +14,9 @@ import { runQuorate } from '../../support/run-subcommand.ts';
 import { secureGet } from '../../support/secure-http.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { type Chain, generateChains } from './chain-generator.ts';
+import { campaignSeed, IS_FULL_LENGTH } from '../../support/test-length.ts';
 
-const CHAINS = generateChains(Number(process.env['CHAIN_SEED'] ?? 1), process.env['TEST_LENGTH'] === 'full' ? 600 : 50);
+const CHAINS = generateChains(campaignSeed('certificate chains', 1), IS_FULL_LENGTH ? 600 : 50);
 /** Builds of etcd differ in these defaults. */
 const GODEBUG = 'rsa1024min=1,x509negativeserial=1';
 const ciphers = `${DEFAULT_CIPHERS}:@SECLEVEL=0`;

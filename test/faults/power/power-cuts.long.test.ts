@@ -1,10 +1,10 @@
 /**
  * All members lose power at once, on real file systems: after a response, or at a sync, rename or unlink of a start, a
  * commit, a new WAL segment or a defragmentation. They must start with every acknowledged write, and report no damage.
- * POWER_CUTS sets the cuts per cluster, and POWER_SEED chooses their points.
+ * POWER_CUTS sets the cuts per cluster, and SEED chooses their points.
  */
 import { execFileSync } from 'node:child_process';
-import { hash, randomInt } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,9 +15,10 @@ import { quorateCommand } from '../../support/quorate-process.ts';
 import { TestCluster, Writer } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { LoopDisk, powerCutsUnavailable, type FileSystemType } from './loop-disk.ts';
+import { campaignSeed } from '../../support/test-length.ts';
 
 const CUTS = Number(process.env['POWER_CUTS'] ?? 0);
-const SEED = Number(process.env['POWER_SEED'] ?? randomInt(1e9));
+const SEED = campaignSeed('power cuts', 1);
 const REQUESTED = optional(need('POWER_CUTS, which the release check sets', () => CUTS > 0));
 const POINTS_MAX = { start: 16, load: 200 } as const;
 const LARGE_VALUE = Buffer.alloc(400_000, 'x');
@@ -120,7 +121,7 @@ async function survive(machine: Machine, cuts: number): Promise<void> {
   }
 }
 
-describe.skipIf(lacks(REQUESTED, powerCutsUnavailable))(`POWER_SEED=${SEED}`, { timeout: 3_600_000 }, () => {
+describe.skipIf(lacks(REQUESTED, powerCutsUnavailable))(`SEED=${SEED}`, { timeout: 3_600_000 }, () => {
   describe.each(['ext4', 'xfs'] as const)('on %s', (type) => {
     test.each([1, 3])('%i members keep every acknowledged write', async (members) => {
       const machine = await boot(type, members);

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { lacks, LINUX } from '../../support/needs.ts';
 import { targetKinds } from '../../support/target.ts';
 import { Side } from './run.ts';
+import { campaignSeed } from '../../support/test-length.ts';
 
 /** A busy machine may need this long. An idle one needs a few seconds. */
 const DEADLINE_MS = 60_000;
@@ -13,7 +14,14 @@ for (const kind of targetKinds()) {
     `two simulated API servers observe no violation of Kubernetes' storage guarantees, even across a crash [${kind}]`,
     { timeout: 10 * DEADLINE_MS },
     async () => {
-      const options = { members: 1, apiServers: 2, workers: 12, compactEveryMs: 1_500, seed: 7, log: () => undefined };
+      const options = {
+        members: 1,
+        apiServers: 2,
+        workers: 12,
+        compactEveryMs: 1_500,
+        seed: campaignSeed('API server model', 7),
+        log: () => undefined,
+      };
       const side = await Side.start(kind, options);
       try {
         const { model } = side;

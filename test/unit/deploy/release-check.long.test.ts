@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { Journal } from '../../../scripts/release-check/journal.ts';
 import { exitStatus, resultOf, summary } from '../../../scripts/release-check/report.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
@@ -52,6 +53,32 @@ describe('the release check', () => {
     const { status, stdout } = run(process.execPath, [MAIN, 'etcd-3.8'], { ETCD_3_8_BIN_DIR: bin });
     expect(status).toBe(3);
     expect(stdout).toContain(`skipped etcd-3.8: ETCD_3_8_BIN_DIR=${bin} has etcd 3.7.5, not 3.8`);
+  });
+
+  test('resumes with the results of the parts that finished on the same sources', () => {
+    const repo = scratchDir();
+    run('git', ['init', repo], {});
+    writeFileSync(join(repo, '.gitignore'), '.cache');
+    const edit = (text: string): void => writeFileSync(join(repo, 'source'), text);
+    const record = (name: string, status: number, passed: number, meanwhile = (): void => {}): unknown =>
+      new Journal(repo).record(name, () => {
+        meanwhile();
+        return resultOf(name, status, { passed, skipped: [] });
+      });
+    const recalled = (): string[] =>
+      ['good', 'bad', 'skipped', 'interrupted', 'edited'].flatMap(
+        (name) => new Journal(repo).recall(name)?.outcome ?? [],
+      );
+    edit('first');
+    record('good', 0, 1);
+    record('bad', 1, 1);
+    record('skipped', 0, 0);
+    record('interrupted', 0, 1);
+    expect(() => record('interrupted', 0, 1, () => expect.fail('interrupted'))).toThrow();
+    record('edited', 0, 1, () => edit('second'));
+    expect(recalled()).toEqual([]);
+    edit('first');
+    expect(recalled()).toEqual(['passed', 'failed']);
   });
 
   test('refuses an unknown part before it runs any', () => {

@@ -12,7 +12,7 @@ import { SeededRandom } from '#core/base/random.ts';
 import { listBackups } from '#tools/cli/data/list-backups.ts';
 import type { Entry } from '#core/gen/raftpb.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
-import { sampleSize } from '../../../support/test-length.ts';
+import { campaignSeed, sampleSize } from '../../../support/test-length.ts';
 import { until } from '../../../support/until.ts';
 import { ClockRig } from './clock-rig.ts';
 import { MemoryStore } from './memory-store.ts';
@@ -55,7 +55,7 @@ function text({ index, term, data }: Entry): string {
 }
 
 const SEEDS = Number(process.env['SEEDS'] ?? sampleSize(6));
-const FIRST = Number(process.env['SEED'] ?? 1);
+const FIRST = campaignSeed('backup writer', 1);
 
 test.each(Array.from({ length: SEEDS }, (_, i) => FIRST + i))(
   'the backup holds exactly the committed entries under random faults and leader changes, seed %i',

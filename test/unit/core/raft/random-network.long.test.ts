@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { RandomCluster, type Scenario } from './support/random-cluster.ts';
+import { campaignSeed } from '../../../support/test-length.ts';
 
 type Counts = RandomCluster['counts'];
 
@@ -14,6 +15,7 @@ function runSeeds(from: number, count: number, scenario: Omit<Scenario, 'seed'>)
   return sums;
 }
 
+const OFFSET = campaignSeed('Raft on a random network', 0);
 const SEEDS = Number(process.env['RAFT_SEEDS'] ?? 100);
 
 describe('random schedules preserve Raft safety, and make progress once the faults stop', () => {
@@ -22,7 +24,7 @@ describe('random schedules preserve Raft safety, and make progress once the faul
     { name: 'five voters', from: 100_001, seeds: SEEDS / 2, voters: 5, spares: 0, reconfigure: false },
     { name: 'membership changes', from: 200_001, seeds: SEEDS, voters: 3, spares: 2, reconfigure: true },
   ])('$name', ({ from, seeds, voters, spares, reconfigure }) => {
-    const counts = runSeeds(from, seeds, { voters, spares, steps: 2500, reconfigure });
+    const counts = runSeeds(OFFSET + from, seeds, { voters, spares, steps: 2500, reconfigure });
     // A schedule that never elects or commits would prove nothing.
     expect(counts.leaders).toBeGreaterThan(seeds * 2);
     expect(counts.commits).toBeGreaterThan(seeds * 20);
