@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { memoryLimitsUnavailable } from '../../test/faults/memory/cluster.ts';
+import { HAPROXY } from '../../test/faults/memory/routes.ts';
 import { powerCutsUnavailable } from '../../test/faults/power/loop-disk.ts';
 import { NAMESPACES } from '../../test/operator/campaign.ts';
 import { faultyDisksUnavailable } from '../../test/support/faulty-disk.ts';
@@ -129,10 +130,11 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'memory',
-    summary: '60 rounds of the memory campaign on a new seed, with etcd and 0.4.0 as controls',
+    summary: '60 rounds of the memory campaign on a new seed, with etcd, 0.5.0 and 0.6.0 as controls',
     script: ['test', 'test/faults/memory.long.test.ts'],
     env: { MEMORY_ROUNDS: '60' },
-    missing: (env) => etcd(env) ?? memoryLimitsUnavailable() ?? releaseCommit('0.4.0')(),
+    missing: (env) =>
+      etcd(env) ?? memoryLimitsUnavailable() ?? HAPROXY() ?? releaseCommit('0.5.0')() ?? releaseCommit('0.6.0')(),
   },
   {
     name: 'power-cuts',

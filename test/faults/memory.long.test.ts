@@ -63,7 +63,7 @@ test.for(fixed(FITTING))(
 );
 
 test.for(ROUNDS > 0 ? [ROUNDS] : [])(
-  'members survive %d rounds of random loads, and serve what etcd or 0.4.0 serves',
+  'members survive %d rounds of random loads, and serve what a control serves',
   { timeout: (ROUNDS + 1) * 300_000 },
   async (rounds) => {
     const options = { seed: campaignSeed('memory'), rounds, keepGoing: true, print: console.info };

@@ -26,6 +26,8 @@ export interface LoadContext {
   /** All connect to the same member. The round closes the connections. */
   readonly connect: (pace?: Pace) => GrpcConnection;
   readonly loadGateway: (load: GatewayLoad) => Promise<void>;
+  /** A local gateway client that stops reading once the response has begun. Resolves to a status then. */
+  readonly freezeGateway: (path: string, body: string) => Promise<string>;
   readonly record: (status: string) => void;
 }
 

@@ -173,6 +173,22 @@ export function frame(message: Uint8Array): Buffer {
   return Buffer.concat([prefix, message]);
 }
 
+/** A gateway call whose body nothing reads, so that it stays in the socket buffers. */
+export function sendAndFreeze(
+  { url, secureContext }: Target,
+  path: string,
+  body: string,
+): { responded: Promise<string>; close: () => void } {
+  const { promise: responded, resolve } = Promise.withResolvers<string>();
+  const agent = secureContext ? new https.Agent({ secureContext }) : new http.Agent();
+  const call = (secureContext ? https : http).request(`${url}${path}`, { method: 'POST', agent }, ({ statusCode }) =>
+    resolve(statusCode === 200 ? OK : `HTTP status ${statusCode}`),
+  );
+  call.on('error', () => resolve(DISCONNECTED)).end(body);
+  setTimeout(resolve, DEADLINE_MS, TIMED_OUT).unref();
+  return { responded, close: () => agent.destroy() };
+}
+
 /** One HTTP/1.1 connection to the JSON gateway. */
 export class GatewayConnection {
   readonly #url: string;

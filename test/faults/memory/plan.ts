@@ -8,10 +8,21 @@ import { PROGRAMS } from './programs.ts';
 export const LOADS = { ...CROWDS, ...PROGRAMS };
 const FAULTS = ['backup', 'slow-disk', 'paused-follower'] as const;
 const RESIZES = ['raised-limit', 'lowered-limit'] as const;
-const CONDITIONS = ['tls', ...FAULTS, ...RESIZES, 'stalled-clients', 'frozen-clients'] as const;
+const SURROUNDINGS = ['proxy', 'distance', 'compactions'] as const;
+const CONDITIONS = ['tls', ...SURROUNDINGS, ...FAULTS, ...RESIZES, 'stalled-clients', 'frozen-clients'] as const;
 
 export type LoadName = keyof typeof LOADS;
 export type Condition = (typeof CONDITIONS)[number];
+
+const LARGEST_MIB = 16_384;
+/** These loads watch from the first revision, which a compaction removes. */
+const NEED_HISTORY: readonly LoadName[] = ['cleanup', 'resumed-watch'];
+/** Pairs that provoke a safeguard without a shortage. Chance alone would leave them out of many campaigns. */
+const PAIRS: readonly { names: [LoadName, Condition]; limitsMib: number[] }[] = [
+  { names: ['write-burst', 'proxy'], limitsMib: [2048, LARGEST_MIB] },
+  { names: ['slow-lists', 'compactions'], limitsMib: [512, 2048, LARGEST_MIB] },
+  { names: ['stopped-watchers', 'distance'], limitsMib: [256, 512] },
+];
 
 /** Each is random by default. */
 export interface Direction {
@@ -32,7 +43,7 @@ export interface Plan {
   readonly conditions: readonly Condition[];
 }
 
-/** Of ten rounds, five mix crowds, three run a program, one runs a single crowd, and one burdens a follower. */
+/** Of ten rounds, four mix crowds, four run a program, one runs a single crowd, and one burdens a follower. */
 function draw({ number, random }: Round): { names: string[]; limitsMib: number[]; sizes: number[] } {
   const some = (names: readonly Condition[], oneIn: number): string[] => names.filter(() => random.below(oneIn) === 0);
   const crowd = (): string => pick(random, Object.keys(CROWDS));
@@ -42,18 +53,23 @@ function draw({ number, random }: Round): { names: string[]; limitsMib: number[]
       limitsMib: [256, 256, 512],
       sizes: [3],
     };
-  const resize = some([pick(random, RESIZES)], 4);
-  if (number % 2 === 1) {
-    const names = [...Array.from({ length: 2 + random.below(4) }, crowd), ...some(['tls', ...FAULTS], 3), ...resize];
-    return { names, limitsMib: [256, 512, 2048], sizes: [1, 3] };
+  if (number % 10 === 9) {
+    const { names, limitsMib } = PAIRS[Math.floor(number / 10) % PAIRS.length] as (typeof PAIRS)[number];
+    return { names: [...names, ...some(['tls', ...SURROUNDINGS], 4)], limitsMib, sizes: [1] };
   }
-  const conditions = [...some(['tls'], 2), ...resize];
-  if (number % 10 === 8) return { names: [crowd(), ...conditions], limitsMib: [1024, 2048], sizes: [1, 1, 3] };
+  const common = [...some([pick(random, RESIZES)], 4), ...some(SURROUNDINGS, 3)];
+  if (number % 2 === 1) {
+    const names = [...Array.from({ length: 2 + random.below(4) }, crowd), ...some(['tls', ...FAULTS], 3), ...common];
+    return { names, limitsMib: [256, 256, 512, 512, 2048, LARGEST_MIB], sizes: [1, 3] };
+  }
+  const conditions = [...some(['tls'], 2), ...common];
+  if (number % 10 === 8)
+    return { names: [crowd(), ...conditions], limitsMib: [1024, 2048, LARGEST_MIB], sizes: [1, 1, 3] };
   // The programs take turns, so that thirty rounds have them all.
   const programs = Object.keys(PROGRAMS);
   const turn = 3 * Math.floor(number / 10) + (number % 10) / 2 - 1;
   const names = [programs[turn % programs.length] as string, ...conditions];
-  return { names, limitsMib: [256, 512, 512, 1024], sizes: [1, 1, 3] };
+  return { names, limitsMib: [256, 512, 512, 1024, 2048, LARGEST_MIB], sizes: [1, 1, 3] };
 }
 
 export function planOf(round: Round, direction: Direction): Plan {
@@ -65,16 +81,23 @@ export function planOf(round: Round, direction: Direction): Plan {
   const { names, limitsMib, sizes } = draw(round);
   const chosen = new Set(direction.only ?? names);
   if (chosen.has('frozen-clients')) chosen.add('stalled-clients');
-  const members = chosen.has('stalled-clients') ? 3 : (direction.members ?? pick(random, sizes));
-  if (members < 3 || chosen.has('stalled-clients')) chosen.delete('paused-follower');
+  if (NEED_HISTORY.some((name) => chosen.has(name))) chosen.delete('compactions');
   if (faultyDisksUnavailable() !== undefined) chosen.delete('slow-disk');
   // A member that started with ample memory keeps its storage thread, which a member of 256 MiB does not start.
   const leastMib = RESIZES.some((name) => chosen.has(name)) ? 320 : 0;
   const memoryMib = direction.memoryMib ?? Math.max(leastMib, pick(random, limitsMib));
+  // Few machines can back the largest limit three times.
+  const size = memoryMib >= LARGEST_MIB ? 1 : pick(random, sizes);
+  const members = chosen.has('stalled-clients') ? 3 : (direction.members ?? size);
+  if (members < 3 || chosen.has('stalled-clients')) chosen.delete('paused-follower');
   return {
     seed: random.uint32(),
     memoryMib,
-    initialMib: chosen.has('raised-limit') ? 256 : chosen.has('lowered-limit') ? 4096 : memoryMib,
+    initialMib: chosen.has('raised-limit')
+      ? 256
+      : chosen.has('lowered-limit')
+        ? Math.max(4096, 2 * memoryMib)
+        : memoryMib,
     members,
     loads: loads.filter((name) => chosen.has(name)),
     conditions: CONDITIONS.filter((name) => chosen.has(name)),

@@ -105,6 +105,24 @@ async function resumedWatch(context: LoadContext): Promise<void> {
   context.record(await connection.call(WATCH, watchOf('quiet/', 1), options));
 }
 
+/** Clients behind a narrow link list 2.4 or 6 MB at once. Each has another limit, so that no two share a response. */
+function slowLists({ connect, memoryMib, record }: LoadContext): Promise<void> {
+  return times(scaled(30, memoryMib), (at) => {
+    const request = encodeRangeRequest({ ...rangeOf(at % 2 === 0 ? 'pods/' : 'pods/1'), limit: 10_000 + at });
+    return connect('slow').call(RANGE, frame(request)).then(record);
+  });
+}
+
+/** Gateway watchers stop, and 4 MB of events each stay in their socket buffers. The probes must not pay for that. */
+async function stoppedWatchers(context: LoadContext): Promise<void> {
+  const { connect, freezeGateway, isOver, memoryMib, record } = context;
+  const body = JSON.stringify({ create_request: { key: btoa('stopped') } });
+  await times(scaled(28, memoryMib), () => freezeGateway('/v3/watch', body).then(record));
+  const writer = connect();
+  await inTurn(200, 8, () => insist(context, () => writer.call(PUT, putOf('stopped', 20_000))));
+  while (!isOver()) await sleep(200);
+}
+
 export const PROGRAMS = {
   'huge-list': hugeList,
   'gateway-list': gatewayList,
@@ -113,6 +131,8 @@ export const PROGRAMS = {
   'write-burst': writeBurst,
   'warm-writers': warmWriters,
   'resumed-watch': resumedWatch,
+  'slow-lists': slowLists,
+  'stopped-watchers': stoppedWatchers,
 } satisfies Record<string, Load>;
 
 /** The keys that a load needs beyond those of every round. */

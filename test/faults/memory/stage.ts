@@ -10,7 +10,7 @@ import type { Command } from '../../support/server-process.ts';
 import type { ClusterMember } from '../../support/test-cluster.ts';
 import { inTurn, type Keys, TXN, VALUE } from './calls.ts';
 import { frame, GrpcConnection, OK, type Target } from './clients.ts';
-import { LimitedCluster, MIB, RECOVERY_MS } from './cluster.ts';
+import { LimitedCluster, type LimitedClusterOptions, MIB, RECOVERY_MS } from './cluster.ts';
 import { keysOfLargestWrite } from './follower.ts';
 import { DATA } from './loads.ts';
 import type { Plan } from './plan.ts';
@@ -29,7 +29,8 @@ export class FillError extends Error {}
 export interface Stage {
   readonly cluster: LimitedCluster;
   readonly disks: FaultyDisks | undefined;
-  readonly ca: string | undefined;
+  readonly tls: LimitedClusterOptions['tls'];
+  readonly logDir: string;
   readonly targetOf: (member: ClusterMember) => Target;
 }
 
@@ -63,7 +64,7 @@ export async function withStage<T>(
     cluster = await LimitedCluster.launch({ command, members, flags, logDir, tls, disks, ...first });
     const secureContext = authority && createSecureContext({ ca: authority.cert });
     const targetOf = ({ server }: ClusterMember): Target => ({ url: server.clientUrl, secureContext });
-    const stage = { cluster, disks, ca: authority?.cert, targetOf };
+    const stage = { cluster, disks, tls, logDir, targetOf };
     const data = [...DATA, ...(conditions.includes('stalled-clients') ? keysOfLargestWrite(memoryMib) : [])];
     if (grown.length > 0) {
       await fill(stage, [...grown, ...data]);

@@ -1,5 +1,6 @@
 /** Runs a plan's loads on one cluster, and records what happens to its members and its clients. */
 import { once } from 'node:events';
+import { totalmem } from 'node:os';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
@@ -9,13 +10,17 @@ import type { MemoryUse } from '../../../bench/servers/control-group.ts';
 import { pick } from '../../support/pick.ts';
 import type { ClusterMember } from '../../support/test-cluster.ts';
 import { eventually } from '../../support/until.ts';
-import { getOf, type LoadContext, PUT, putOf, RANGE } from './calls.ts';
-import { DISCONNECTED, GrpcConnection, OK, TIMED_OUT } from './clients.ts';
+import type { LoadContext } from './calls.ts';
+import { DISCONNECTED, GrpcConnection, OK, sendAndFreeze, TIMED_OUT } from './clients.ts';
 import { MIB, RECOVERY_MS } from './cluster.ts';
+import { compactRepeatedly } from './compactions.ts';
 import { burdenFollower } from './follower.ts';
 import { type Condition, LOADS, type Plan } from './plan.ts';
 import { withPriority } from './priority.ts';
+import { type ProbeReport, probesOf, startProbes } from './probes.ts';
+import { type Route, type Routes, withRoutes } from './routes.ts';
 import type { Stage } from './stage.ts';
+import { type Outcome, type ProbeTimes, timesText } from './verdict.ts';
 
 /** The errors that docs/limits.md announces. */
 const REFUSAL = /too many requests|request timed out|does not fit into the member's memory/;
@@ -25,27 +30,21 @@ const ENDED_BY_SNAPSHOT = /was ended because this member is installing a snapsho
 const REFUSING_LIMITS = new Set(['connections', 'pending-requests', 'response-size', 'watches']);
 /** A control must leave a fifth of the limit unused. */
 const CONTROL_SHARE = 0.8;
+/** etcd would take whatever a large limit allows, which the machine may not have. */
+const CONTROL_MIB_MAX = totalmem() / MIB / 2;
 const NOTE_MS = 3000;
 
 export interface TrialOptions {
   readonly loadMs: number;
   /** The trial of a control ends as soon as the control has failed to serve the load. */
   readonly isControl: boolean;
+  /** It also ends once this holds. */
+  readonly isExcuse?: (probes: ProbeTimes) => boolean;
   readonly note: (what: string) => void;
 }
 
-export interface Outcome {
-  /** What has happened to members, and the loads that could not do their work. */
-  readonly failures: readonly string[];
-  /** What must not happen to a client under any load. */
-  readonly violations: readonly string[];
-  /** Refusals, timeouts and disconnections. */
-  readonly unserved: readonly string[];
-  readonly figures: string;
-}
-
 interface Client {
-  hurry(): void;
+  hurry?(): void;
   close(): void;
 }
 
@@ -60,9 +59,10 @@ export class Trial {
   readonly #failures = new Set<string>();
   readonly #violations = new Set<string>();
   readonly #unserved = new Set<string>();
+  readonly #probes = new Map<string, number>();
   /** The members that have closed a connection of a load, and those that have ended a read for a snapshot. */
   readonly #disconnecting = new Set<ClusterMember>();
-  readonly #installing = new Set<ClusterMember>();
+  readonly #installing = new Set<string>();
   /** Resolves when the rest of the loads cannot change the verdict. */
   readonly #decided = Promise.withResolvers<void>();
   /** The follower with the stalled clients. */
@@ -87,7 +87,7 @@ export class Trial {
     this.#watchMembers();
     const noting = isControl ? undefined : setInterval(() => void this.#noteUse(), NOTE_MS);
     try {
-      await withPriority(note, () => this.#load(leader));
+      await withPriority(note, () => withRoutes(this.#plan, this.#stage, (routes) => this.#load(leader, routes)));
       note([...this.#counts].map(([what, count]) => `${count} ${what}`).join('; ') || 'no call has ended');
       if (!isControl) await this.#checkMembers().catch((error: unknown) => this.#fail(messageOf(error)));
     } finally {
@@ -98,14 +98,16 @@ export class Trial {
       failures: [...this.#failures],
       violations: [...this.#violations],
       unserved: Array.from(this.#unserved, (what) => `${this.#counts.get(what)} × ${what}`),
-      figures: `peak ${this.#peak}; the clients stood still for up to ${Math.round(delays.max / 1e6)} ms`,
+      probes: this.#probes,
+      figures: `peak ${this.#peak}; ${timesText(this.#probes)}; the clients stood still for up to ${Math.round(delays.max / 1e6)} ms`,
     };
   }
 
   #watchMembers(): void {
     const { cluster } = this.#stage;
     const { isControl, note } = this.#options;
-    const allowedMib = Math.round(this.#plan.memoryMib * (isControl ? CONTROL_SHARE : 1));
+    const { memoryMib } = this.#plan;
+    const allowedMib = Math.round(isControl ? Math.min(memoryMib * CONTROL_SHARE, CONTROL_MIB_MAX) : memoryMib);
     cluster.watchPeak(({ name, ...use }) => {
       this.#peak = `${useText(use)} on ${name}`;
       if (use.anonymousBytes + use.socketBytes <= allowedMib * MIB) return;
@@ -118,8 +120,8 @@ export class Trial {
         .then((code) => this.#fail(`${name} has died ${code === null ? 'of a signal' : `with status ${code}`}`));
   }
 
-  async #load(leader: ClusterMember): Promise<void> {
-    const { cluster, disks } = this.#stage;
+  async #load(leader: ClusterMember, routes: Routes): Promise<void> {
+    const { cluster, disks, tls } = this.#stage;
     const { loadMs, note } = this.#options;
     // In the order of their roles, so that a control gets each load at a member with the same role.
     const members = [leader, ...cluster.members.filter((member) => member !== leader)];
@@ -128,10 +130,12 @@ export class Trial {
     this.#burdened = this.#has('stalled-clients') ? members[1] : undefined;
     const serving = members.filter((member) => member !== paused && member !== this.#burdened);
     note(`${leader.name} leads; paused: ${paused?.name ?? 'none'}; slow disk: ${slow?.name ?? 'none'}`);
-    // The loads may reach the limit on connections, and they report that themselves.
-    const probed = await Promise.all(
-      serving.map(async (member) => [member, await this.#connectProbe(member)] as const),
+    const probes = await startProbes(
+      serving.flatMap((member) => probesOf(member, routes(member).grpcUrl)),
+      tls?.authority.cert,
+      (report) => this.#recordProbe(report),
     );
+    this.#clients.push(probes);
     const heal = slow && disks?.inject(slow.name, 'slow');
     const resume = (): void => paused?.server.signal('SIGCONT');
     const drain = (): void => {
@@ -139,22 +143,20 @@ export class Trial {
       this.#phase = 'draining';
       resume();
       heal?.();
-      for (const client of this.#clients) client.hurry();
+      for (const client of this.#clients) client.hurry?.();
     };
     paused?.server.signal('SIGSTOP');
     const timers = [setTimeout(resume, loadMs / 2), setTimeout(drain, loadMs)];
-    let isLoaded = true;
-    const probes = probed.map(([member, connection]) =>
-      this.#probe(member, connection, slow === undefined, () => isLoaded),
-    );
-    // A load goes to one member, so that this member gets all of it.
-    const loads = this.#plan.loads.map((name) => LOADS[name](this.#contextOf(name, pick(this.#random, serving))));
-    if (this.#burdened !== undefined) loads.push(this.#burden(leader, this.#burdened));
-    const ended = Promise.all(loads).then(() => {
-      isLoaded = false;
-      drain();
-      return Promise.all(probes);
+    const compactions = this.#has('compactions')
+      ? compactRepeatedly(this.#contextOf('compactions', leader))
+      : undefined;
+    const loads = this.#plan.loads.map((name) => {
+      // A load goes to one member, so that this member gets all of it.
+      const member = pick(this.#random, serving);
+      return LOADS[name](this.#contextOf(name, member, routes(member)));
     });
+    if (this.#burdened !== undefined) loads.push(this.#burden(leader, this.#burdened));
+    const ended = Promise.all([compactions, Promise.all(loads).then(drain).then(probes.finish)]);
     await Promise.race([ended, this.#decided.promise]).catch((error: unknown) => this.#fail(messageOf(error)));
     for (const timer of timers) clearTimeout(timer);
     drain();
@@ -192,13 +194,14 @@ export class Trial {
     return client;
   }
 
-  #contextOf(name: string, member: ClusterMember): LoadContext {
-    const target = this.#stage.targetOf(member);
+  #contextOf(name: string, member: ClusterMember, route?: Route): LoadContext {
+    const direct = this.#stage.targetOf(member);
+    const target = { ...direct, url: route?.grpcUrl ?? direct.url };
     this.#options.note(`${name} on ${member.name}`);
     const record = (status: string): void => {
       if (this.#phase === 'closed') return;
       if (status === DISCONNECTED) this.#disconnecting.add(member);
-      if (ENDED_BY_SNAPSHOT.test(status) && !this.#options.isControl) this.#installing.add(member);
+      if (ENDED_BY_SNAPSHOT.test(status) && !this.#options.isControl) this.#installing.add(member.name);
       else this.#record(name, status, REFUSAL.test(status) || status === DISCONNECTED || status === TIMED_OUT);
     };
     return {
@@ -207,8 +210,9 @@ export class Trial {
       record,
       isOver: () => this.#phase !== 'loading',
       connect: (pace) => this.#own(() => new GrpcConnection(target, pace)),
+      freezeGateway: (path, body) => this.#own(() => sendAndFreeze(direct, path, body)).responded,
       loadGateway: async (load) => {
-        const workerData = { ...load, url: target.url, ca: this.#stage.ca };
+        const workerData = { ...load, url: route?.gatewayUrl ?? direct.url, ca: this.#stage.tls?.authority.cert };
         const thread = new Worker(new URL('gateway-thread.ts', import.meta.url), { workerData }).on('message', record);
         this.#own(() => ({ hurry: () => thread.postMessage('end', []), close: () => void thread.terminate() }));
         await once(thread, 'exit');
@@ -216,29 +220,17 @@ export class Trial {
     };
   }
 
-  async #connectProbe(member: ClusterMember): Promise<GrpcConnection> {
-    const connection = this.#own(() => new GrpcConnection(this.#stage.targetOf(member)));
-    await connection.call(RANGE, getOf('probe'));
-    return connection;
-  }
-
-  /** A small client with a connection of its own. Its writes may wait for a slow disk until they time out. */
-  async #probe(
-    member: ClusterMember,
-    connection: GrpcConnection,
-    isDiskHealthy: boolean,
-    isLoaded: () => boolean,
-  ): Promise<void> {
-    while (isLoaded() && this.#phase !== 'closed') {
-      for (const [path, request] of [
-        [RANGE, getOf('probe')],
-        [PUT, putOf('probe', 100)],
-      ] as const) {
-        const status = await connection.call(path, request);
-        this.#record(`probe of ${member.name}`, status, !isDiskHealthy && status.includes('timed out'));
-      }
-      await sleep(200);
-    }
+  #recordProbe({ name, member, isSmall, ms, status }: ProbeReport): void {
+    if (this.#phase === 'closed') return;
+    this.#probes.set(name, Math.max(ms, this.#probes.get(name) ?? 0));
+    if (this.#options.isExcuse?.(this.#probes) === true) this.#decided.resolve();
+    if (status === undefined) return;
+    // A small write may wait for a slow disk until it times out.
+    const isDocumented = isSmall
+      ? this.#has('slow-disk') && status.includes('timed out')
+      : REFUSAL.test(status) || status === TIMED_OUT;
+    if (ENDED_BY_SNAPSHOT.test(status) && !this.#options.isControl) this.#installing.add(member);
+    else this.#record(`probe "${name}" of ${member}`, status, isDocumented);
   }
 
   /** Adds the consumers of the fullest member to the timeline. */
@@ -294,6 +286,8 @@ export class Trial {
       this.#options.note(`${what} ${count} times`);
       // The end of the round closes connections during their handshake.
       if (member === this.#burdened || limit === 'handshake') continue;
+      // A member may close stopped watchers. Any other client reports its own disconnection.
+      if (limit === 'memory' && this.#plan.loads.includes('stopped-watchers')) continue;
       if (!REFUSING_LIMITS.has(limit))
         this.#violations.add(`${member.name} has closed ${count} connections for the limit "${limit}"`);
       // A refused watch leaves its stream open, so a client that discards the responses does not notice.
@@ -304,7 +298,7 @@ export class Trial {
     }
     if (this.#disconnecting.has(member) && refusals.get('connections') === 0)
       this.#violations.add(`${member.name} has disconnected a client below the limit on connections`);
-    if (this.#installing.has(member) && (await cluster.snapshotsReceived(member)) === 0)
+    if (this.#installing.has(member.name) && (await cluster.snapshotsReceived(member)) === 0)
       this.#violations.add(`${member.name} has ended a read for a snapshot, and has received none`);
   }
 }
