@@ -18,7 +18,7 @@ import { checkIdentity } from '../migrate/foreign-data.ts';
 import { handleConflict } from '../bootstrap/history-conflict.ts';
 import { commitIncoming, discardIncoming, incomingMembers, storeIncoming } from '../snapshot/incoming-snapshot.ts';
 import type { MemberDeps } from './member-deps.ts';
-import { importTools, type MemberState } from '../bootstrap/member-state.ts';
+import { importTools, memoryOf, type MemberState } from '../bootstrap/member-state.ts';
 import { ProposalTimeouts } from '#server/raft/proposal-timeouts.ts';
 import type { Services } from './services.ts';
 import { reloadStateMachines } from '#server/state/state-machines.ts';
@@ -52,7 +52,7 @@ export interface PeerExchangeDeps {
 export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberStatus): PeerExchange {
   const { deps, state, consensus, services, database, integrity } = made;
   const { config, clock, logger, onFatal } = deps;
-  const { memberId, cluster, log, lessor, store, backend } = state;
+  const { memberId, cluster, lessor, store, backend } = state;
   const { transport, calls, raft, node, applyLoop, membership } = consensus;
   const { jobs, server, clusterApi, leaseApi } = services;
   const streams = new StreamQueries({ memberId, runId: Math.floor(clock.wallMs()), transport });
@@ -68,15 +68,7 @@ export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberSta
     clock,
     logger: logger.child('peer-admission'),
   });
-  const logFeed = new LogFeed({
-    catchupEntries: config.snapshotCatchupEntries,
-    node,
-    log,
-    transport,
-    memberId,
-    clock,
-    logger: logger.child('replication'),
-  });
+  const logFeed = makeLogFeed(made);
   const snapshotDispatch = new SnapshotDispatch({
     memberId,
     feed: logFeed,
@@ -128,6 +120,19 @@ export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberSta
     onRemoved: () => membership.leave(),
   });
   return { service, admission, partners, logFeed, snapshotDispatch, installer };
+}
+
+function makeLogFeed({ deps, state, consensus }: PeerExchangeDeps): LogFeed {
+  return new LogFeed({
+    catchupEntries: deps.config.snapshotCatchupEntries,
+    memory: memoryOf(deps.platform),
+    node: consensus.node,
+    log: state.log,
+    transport: consensus.transport,
+    memberId: state.memberId,
+    clock: deps.clock,
+    logger: deps.logger.child('replication'),
+  });
 }
 
 function makeHistoryGuard({ deps, state, consensus }: PeerExchangeDeps, status: () => MemberStatus): HistoryGuard {

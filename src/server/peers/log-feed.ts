@@ -9,13 +9,14 @@ import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { newMessage } from '#core/raft/messages.ts';
 import type { LogPosition, ProgressStatus } from '#core/raft/types.ts';
+import type { MemoryPlan } from '../memory-plan.ts';
 import type { DurableLog, EntryReader } from '../raft/durable-log.ts';
 import type { PeerTransport } from './peer-transport.ts';
 import type { RaftNode } from '../raft/raft-node.ts';
 
 /** One message carries entries of about this size. */
 const MESSAGE_BYTES = 1024 ** 2;
-/** Limit on unacknowledged messages. */
+/** Limit on unacknowledged messages. The memory plan may allow fewer. */
 const INFLIGHT_MAX = 8;
 /** Poll intervals: for acknowledgements, and for WAL segments that can be released. */
 const POLL_MS = 5;
@@ -34,6 +35,7 @@ const UNKNOWN_TERM = -1;
 export interface LogFeedDeps {
   /** --snapshot-catchup-entries: a follower that lags by more gets a snapshot first. */
   readonly catchupEntries: number;
+  readonly memory: Pick<MemoryPlan, 'inflightBytes'>;
   readonly node: RaftNode;
   readonly log: DurableLog;
   readonly transport: PeerTransport;
@@ -144,7 +146,7 @@ export class LogFeed {
 
   /** Sends the entries after `member.has`, until Raft can continue or the acknowledgements are late or unexpected. */
   async #send(id: bigint, member: Follower, isWanted: () => boolean): Promise<void> {
-    const { node, log, clock } = this.#deps;
+    const { node, log, clock, memory } = this.#deps;
     const reader = log.read(member.has.index);
     /** The last position of each unacknowledged message. */
     const inflight: LogPosition[] = [];
@@ -161,7 +163,8 @@ export class LogFeed {
       if (inflight.length === 0) acknowledgedMs = clock.monotonicMs();
       // A follower ignores a MsgApp that begins before its commit index, and responds with that index.
       else if (match > member.has.index || clock.monotonicMs() - acknowledgedMs > ACK_TIMEOUT_MS) return;
-      const read = inflight.length < INFLIGHT_MAX ? readNext(reader, last, node.firstIndex - 1) : [];
+      const inflightMax = Math.min(memory.inflightBytes / MESSAGE_BYTES, INFLIGHT_MAX);
+      const read = inflight.length < inflightMax ? readNext(reader, last, node.firstIndex - 1) : [];
       const entries = read.filter(({ index }) => index > match);
       const known = read[read.length - entries.length - 1];
       if (known !== undefined) last = member.has = { index: known.index, term: known.term };
@@ -172,7 +175,7 @@ export class LogFeed {
         inflight.push({ index: last.index, term: last.term });
       }
       await new Promise<void>((resolve) => {
-        if (inflight.length < INFLIGHT_MAX && last.index < node.firstIndex - 1) clock.soon(resolve);
+        if (inflight.length < inflightMax && last.index < node.firstIndex - 1) clock.soon(resolve);
         else clock.after(POLL_MS, resolve);
       });
     }

@@ -27,8 +27,6 @@ export class EntryCursor implements EntryReader {
   #commit = 0;
   /** The entries after #index that were read but not yet returned. */
   #read: Entry[] = [];
-  /** The size of their data. */
-  #bytes = 0;
 
   /** Throws WalError if the file with the entry after `index` has been deleted. */
   constructor(fs: FileSystem, dir: string, index: number) {
@@ -52,7 +50,6 @@ export class EntryCursor implements EntryReader {
       count++;
     }
     const entries = this.#read.splice(0, count);
-    this.#bytes -= bytes;
     this.#index = entries.at(-1)?.index ?? this.#index;
     if (count === 0 && isAtEnd && this.#index < through) {
       throw new WalError(`the log in ${this.#dir} ends at ${this.#index}, before entry ${through}`);
@@ -74,7 +71,8 @@ export class EntryCursor implements EntryReader {
       const reader = new SegmentReader(file, path, isLast, this.#crc, this.#offset);
       const end = this.#offset + BYTES_PER_CALL;
       let read: ReadResult = 'record';
-      while (reader.end < end && !this.#hasCommitted(bytesMax)) {
+      const committedBytes = this.#countCommitted();
+      while (reader.end < end && committedBytes() < bytesMax) {
         read = nextOf(reader, isLast);
         if (read !== 'record') break;
         this.#take(reader);
@@ -91,9 +89,14 @@ export class EntryCursor implements EntryReader {
     return false;
   }
 
-  /** Whether at least `bytes` of entries are buffered and all of them are known to be committed. */
-  #hasCommitted(bytes: number): boolean {
-    return this.#bytes >= bytes && (this.#read.at(-1)?.index ?? 0) <= this.#commit;
+  /** Returns a running total of the buffered entries that are committed. Under load, the newest ones never are. */
+  #countCommitted(): () => number {
+    let [count, bytes] = [0, 0];
+    return () => {
+      const end = Math.min(this.#commit - this.#index, this.#read.length);
+      while (count < end) bytes += (this.#read[count++] as Entry).data.length;
+      return bytes;
+    };
   }
 
   #take(reader: SegmentReader): void {
@@ -103,9 +106,8 @@ export class EntryCursor implements EntryReader {
     if (entry.index <= this.#index) return;
     const at = entry.index - this.#index - 1;
     if (at > this.#read.length) throw reader.corrupt(`entry ${entry.index} does not follow the one before`);
-    for (const { data } of this.#read.splice(at)) this.#bytes -= data.length;
+    this.#read.length = at;
     this.#read.push(entry);
-    this.#bytes += entry.data.length;
     reader.retain();
   }
 }

@@ -27,9 +27,11 @@ let term: number;
 let oldest: number;
 /** The number of entries per message. */
 let perMessage: number;
+let memory: { inflightBytes: number };
 
 beforeEach(() => {
   clock = new ManualClock();
+  memory = { inflightBytes: 32 * MEGABYTE.length };
   [sent, reprobed, held, firstIndex, isLeader, term, oldest, perMessage] = [[], [], undefined, 31, true, 3, 1, 1];
   progress = { match: 10, state: 'snapshot', recentActive: true };
   const node = {
@@ -66,6 +68,7 @@ beforeEach(() => {
   const transport = { send: (messages: readonly Message[]) => void sent.push(...messages) };
   feed = new LogFeed({
     catchupEntries: 9,
+    memory,
     node: node as unknown as RaftNode,
     log: log as unknown as DurableLog,
     transport: transport as unknown as PeerTransport,
@@ -116,6 +119,24 @@ describe('a follower that was sent a snapshot', () => {
     // After a while it is treated like any other follower.
     await advance(61_000);
     expect([held, feed.feed(FOLLOWER)]).toEqual([undefined, false]);
+  });
+
+  test('has no more in flight than the memory plan allows', async () => {
+    memory.inflightBytes = 2 * MEGABYTE.length;
+    beginFeed();
+    await advance(50);
+    expect(sent).toHaveLength(2);
+  });
+
+  test('can append entries that begin a new term', async () => {
+    feed.begin(FOLLOWER, { index: 10, term: 1 });
+    feed.ended(FOLLOWER, true);
+    feed.feed(FOLLOWER);
+    await advance(5);
+    expect(sent.slice(0, 2)).toMatchObject([
+      { index: 10, logTerm: 1 },
+      { index: 11, logTerm: 2 },
+    ]);
   });
 
   test('gets lost entries again, and another snapshot after five failed attempts', async () => {

@@ -1,10 +1,11 @@
 /** Committed entries are read back from the files of a log that is being written to. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import type { EntryInit } from '#core/gen/raftpb.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import type { EntryReader } from '#server/raft/durable-log.ts';
 import { createWal } from '#adapters/storage/wal/open.ts';
+import { SegmentReader } from '#adapters/storage/wal/segment-reader.ts';
 import { HELD_FILES_MAX } from '#adapters/storage/wal/wal.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 import { MemoryFileSystem } from '../../../../support/memory-file-system.ts';
@@ -55,6 +56,15 @@ function readAll(reader: EntryReader, through: number, bytesMax = 500): Required
 }
 
 describe('entries read back from the WAL', () => {
+  test('are not read far ahead, although the commit index always trails the last entry', async () => {
+    const log = new Log();
+    for (let index = 1; index <= 200; index++) await log.append(index, 1, index - 2);
+    const retain = vi.spyOn(SegmentReader.prototype, 'retain');
+    onTestFinished(() => retain.mockRestore());
+    expect(readAll(log.wal.read(0), 10, 50)).toHaveLength(10);
+    expect(retain).toHaveBeenCalledTimes(12);
+  });
+
   test('are the final versions, from any start index, while the log grows and is overwritten', async () => {
     for (let seed = 1; seed <= sampleSize(40); seed++) {
       const random = new SeededRandom(seed);
