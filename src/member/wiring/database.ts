@@ -27,9 +27,6 @@ const FLUSH_BYTES = 512 * 1024;
 /** A compaction's hash reads the entire database. Above this size it is computed only if members compare it. */
 const HASHED_BYTES_MAX = 64 * 1024 ** 2;
 
-/** Above this share of the quota no read may delay a compaction, because the delay could raise NOSPACE. */
-const DELAY_QUOTA_SHARE_MAX = 0.9;
-
 export interface Database {
   readonly flusher: Flusher;
   readonly compactor: Compactor;
@@ -99,9 +96,8 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
   };
 }
 
-function needsSpace({ volumes, server: { alarms, core, limits } }: Services): boolean {
-  if (volumes?.isNearlyFull === true || alarms.isActive(AlarmType.NOSPACE)) return true;
-  return core.quotaUsedBytes() > limits.quotaBytes * DELAY_QUOTA_SHARE_MAX;
+function needsSpace({ volumes, server }: Services): boolean {
+  return server.alarms.isActive(AlarmType.NOSPACE) || (volumes?.availableBytes ?? Infinity) <= 0;
 }
 
 /** See QuotaMonitorOptions.rewrite. A copy that cannot be verified is not made automatically. */

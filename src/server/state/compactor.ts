@@ -75,7 +75,7 @@ export class Compactor {
 
   /** Starts any pending compaction. Call after one is accepted, and at start-up to resume an unfinished one. */
   kick(): void {
-    this.holds.noteCompaction(this.#waiting.length > 0);
+    this.holds.noteCompaction();
     if (this.#running || this.#onSuspended !== undefined) return;
     const job = this.#deps.nextJob();
     if (job === undefined) {

@@ -10,8 +10,6 @@ import type { Clock } from '#core/ports/clock.ts';
 
 /** How long one read may delay a compaction. It equals kube-apiserver's compaction interval. */
 export const DELAY_MS_MAX = 5 * 60_000;
-/** The same while a client waits for the deletions. */
-export const PHYSICAL_DELAY_MS_MAX = 5000;
 /** How often the deadlines and the free space are checked while a compaction is delayed. */
 const CHECK_MS = 100;
 
@@ -19,7 +17,7 @@ export interface RevisionHoldsDeps {
   readonly clock: Clock;
   /** The revision of the latest accepted compaction. */
   readonly compactRev: () => number;
-  /** Whether writes are refused for lack of space, or soon will be. */
+  /** Whether writes are refused for lack of space. */
   readonly isShortOfSpace: () => boolean;
 }
 
@@ -55,13 +53,12 @@ export class RevisionHolds {
     return () => this.#release(hold);
   }
 
-  /** Sets the deadline of each hold below the compact revision. Call after a compaction is accepted or awaited. */
-  noteCompaction(isAwaited: boolean): void {
+  /** Sets the deadline of each hold below the compact revision. Call after a compaction is accepted. */
+  noteCompaction(): void {
     const { clock, compactRev } = this.#deps;
-    const delayMs = isAwaited ? PHYSICAL_DELAY_MS_MAX : DELAY_MS_MAX;
     for (const hold of this.#holds) {
       if (hold.revision >= compactRev()) continue;
-      hold.deadlineMs = Math.min(hold.deadlineMs, clock.monotonicMs() + delayMs);
+      hold.deadlineMs = Math.min(hold.deadlineMs, clock.monotonicMs() + DELAY_MS_MAX);
       this.#delaying.add(hold);
     }
     this.#scheduleCheck();

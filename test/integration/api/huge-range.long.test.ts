@@ -31,11 +31,11 @@ interface Shape {
 }
 
 const FLAGS = ['--quota-backend-bytes=8000000000', '--max-txn-ops=2000', '--bcrypt-cost=4'];
-const SMALL: Shape = { keys: 400, valueBytes: 100_000 };
+const SMALL: Shape = { keys: 600, valueBytes: 100_000 };
 const SHAPES = [
-  { keys: IS_FULL_LENGTH ? 1000 : 40, valueBytes: 1_000_000, threads: 0 },
-  { keys: IS_FULL_LENGTH ? 2_000_000 : 80_000, valueBytes: 500, threads: 0 },
-  { keys: IS_FULL_LENGTH ? 100_000 : 4000, valueBytes: 10_000, threads: 1 },
+  { keys: IS_FULL_LENGTH ? 1000 : 60, valueBytes: 1_000_000, threads: 0 },
+  { keys: IS_FULL_LENGTH ? 2_000_000 : 100_000, valueBytes: 500, threads: 0 },
+  { keys: IS_FULL_LENGTH ? 100_000 : 6000, valueBytes: 10_000, threads: 1 },
 ];
 const SLOW = { bytesPerSecond: 300_000 };
 /** A read may delay a compaction for five minutes, in which a busy machine does not finish three reads of 1 GB. */
@@ -124,7 +124,12 @@ async function expectEnded(reads: readonly StartedRange[], cause: string): Promi
 async function overwriteAndCompact({ client }: Member, { keys }: Shape, physical = false): Promise<void> {
   await client.deleteRange({ key: keyOf(keys - 20), range_end: keyOf(keys - 10) });
   const { header } = await client.put({ key: keyOf(keys - 1), value: 'new' });
-  await client.compact({ revision: header.revision, physical });
+  await client.compact({ revision: header.revision, physical }, PATIENT);
+}
+
+async function raiseNoSpace({ client }: Member): Promise<void> {
+  const { header } = await client.status();
+  await client.alarm({ action: 'ACTIVATE', alarm: 'NOSPACE', memberID: header.member_id });
 }
 
 function setLinks({ members, network }: TestCluster, to: ClusterMember, condition: LinkCondition): void {
@@ -209,7 +214,7 @@ describe.skipIf(lacks(memoryLimitsUnavailable, ETCD))('a huge range', { timeout:
     const expected = await fill(member, SMALL, 'huge/', (index) => index % 200 < 190);
     const auth = new AuthClient(member.client);
     await auth.addUser('reader', 'secret');
-    const intervals = [0, 200].map((from) => ({ key: String(keyOf(from)), range_end: String(keyOf(from + 190)) }));
+    const intervals = [0, 200, 400].map((from) => ({ key: String(keyOf(from)), range_end: String(keyOf(from + 190)) }));
     await auth.give('reader', 'parts', ...intervals);
     await auth.addUser('stranger', 'secret');
     await auth.enableWithRoot('secret');
@@ -221,18 +226,19 @@ describe.skipIf(lacks(memoryLimitsUnavailable, ETCD))('a huge range', { timeout:
     expect(await readAs('stranger', 1)).toMatchObject([{ code: Code.PermissionDenied }]);
   });
 
-  test('ends once it has delayed a physical compaction for five seconds', async () => {
-    const member = await startLimited();
-    await fill(member, SMALL);
+  test('outlasts a physical compaction, also above 90% of the quota', async () => {
+    const member = await startLimited('--quota-backend-bytes=65000000');
+    const expected = await fill(member, SMALL);
     const reads = await startSlowReads(member);
-    const startMs = performance.now();
-    await overwriteAndCompact(member, SMALL, true);
-    expect(performance.now() - startMs).toBeGreaterThan(4900);
-    await expectEnded(reads, 'delayed a compaction for too long');
+    const compaction = overwriteAndCompact(member, SMALL, true);
+    await sleep(6000);
+    expect(await finish(reads)).toEqual(reads.map(() => expected));
+    await compaction;
+    expect(await deletedVersions(member)).toBeGreaterThan(0);
   });
 
   test('fails in the Go client when it is ended', async () => {
-    const member = await startLimited();
+    const member = await startLimited('--auto-disarm=false');
     await fill(member, SMALL);
     const link = await Link.open(member.server.clientPort, SLOW);
     onTestFinished(() => link.close());
@@ -241,7 +247,9 @@ describe.skipIf(lacks(memoryLimitsUnavailable, ETCD))('a huge range', { timeout:
     const reading = etcdctl(link.endpoint, ['get', '--prefix', 'huge/', '--command-timeout=60s']);
     // The attempt to build the response whole counts too.
     await expect.poll(ranges).toBeGreaterThanOrEqual(before + 2);
-    await overwriteAndCompact(member, SMALL, true);
+    await overwriteAndCompact(member, SMALL);
+    await raiseNoSpace(member);
+    await expect.poll(() => deletedVersions(member)).toBeGreaterThan(0);
     link.set({});
     // grpc-go ignores a status that follows an incomplete message.
     expect(await reading).toMatchObject({
@@ -254,8 +262,7 @@ describe.skipIf(lacks(memoryLimitsUnavailable, ETCD))('a huge range', { timeout:
   test('is served under NOSPACE, until it delays a compaction', async () => {
     const member = await startLimited('--auto-disarm=false');
     const expected = await fill(member, SMALL);
-    const { header } = await member.client.status();
-    await member.client.alarm({ action: 'ACTIVATE', alarm: 'NOSPACE', memberID: header.member_id });
+    await raiseNoSpace(member);
     expect(await finish(await startSlowReads(member, 1))).toEqual([expected]);
     const reads = await startSlowReads(member);
     const deletion = await member.client.deleteRange({ key: keyOf(0) });

@@ -16,7 +16,7 @@ import {
   type RangeResponse,
 } from '#core/gen/rpc.ts';
 import { KVService } from '#core/gen/services.ts';
-import { PHYSICAL_DELAY_MS_MAX } from '#server/state/revision-holds.ts';
+import { DELAY_MS_MAX } from '#server/state/revision-holds.ts';
 import type { RegisterOperation } from '../../support/linearizable.ts';
 import {
   rangeResponseText,
@@ -267,7 +267,7 @@ export class KvClient {
     if (message.includes('installing a snapshot') && isCluster) world.marks.hit('readEndedBySnapshot');
     else if (message.includes('space is short') && world.plan.knobs.quotaBytes > 0)
       world.marks.hit('readEndedForSpace');
-    else return message.includes('for too long') && world.nowMs - invokedMs >= PHYSICAL_DELAY_MS_MAX;
+    else return message.includes('for too long') && world.nowMs - invokedMs >= DELAY_MS_MAX;
     return true;
   }
 

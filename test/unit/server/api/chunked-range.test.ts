@@ -72,7 +72,7 @@ test('a read that delays no compaction is not ended by time or by lack of space'
 
 test.each<[string, number, (rig: ChunkedRig) => unknown]>([
   ['a compaction', 300_000, () => {}],
-  ['a physical compaction', 5000, (rig) => rig.compactor.whenDone()],
+  ['a physical compaction', 300_000, (rig) => rig.compactor.whenDone()],
   ['a compaction while space is short', 100, (rig) => (rig.isShortOfSpace = true)],
 ])('a read that delays %s ends after %i ms', async (_name, delayMs, prepare) => {
   const { rig, message, endings } = await setUp();
@@ -85,6 +85,15 @@ test.each<[string, number, (rig: ChunkedRig) => unknown]>([
   expect(endings).toMatchObject([{ code: Code.Unavailable }]);
   await expect(message.next()).rejects.toBe(endings[0]);
   expect(rig.store.finishedCompactRev).toBe(7);
+});
+
+test('a compaction waits for the last of the reads that delay it', async () => {
+  const { rig, message } = await setUp();
+  const second = await rig.open({ ...ALL_KEYS, revision: 4 });
+  rig.compact();
+  message.close();
+  await rig.advance(1000);
+  expect(await valuesOf(second)).toEqual(OLD);
 });
 
 test('overlapping reads do not starve a compaction, and each has its own deadline', async () => {
