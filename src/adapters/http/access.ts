@@ -57,6 +57,7 @@ function withCurrentPrefix(request: HttpRequest): HttpRequest {
     search: request.search,
     isTls: request.isTls,
     connectionId: request.connectionId,
+    remote: request.remote,
     expectBody: (bytes) => request.expectBody?.(bytes),
     signal: request.signal,
     header: (name) => request.header(name),

@@ -2,15 +2,20 @@
 import type { Holder, OwedVisitor } from '#server/callers/evictor.ts';
 import type { Lane, Permit } from '#server/callers/lane.ts';
 import type { MemoryPool } from '#server/callers/memory-pool.ts';
+import type { HttpRequest } from './http-message.ts';
+
+type Client = Pick<HttpRequest, 'connectionId' | 'remote' | 'abort'>;
 
 export class ExchangeMemory implements Holder {
-  readonly connection: unknown = this;
+  readonly connection: symbol;
+  readonly remote: string;
+  readonly isSingleCall = true;
   /** The owner adds what the client sends and reads. */
   movedBytes = 0;
   /** The exchange waits for the server, so a lack of progress is not the client's fault. */
   isWaiting = false;
   readonly #pool: MemoryPool;
-  readonly #abort: () => void;
+  readonly #client: Client;
   /** Buffers that need no reservation. */
   readonly #buffers: Permit;
   #reservation: Permit | undefined;
@@ -19,10 +24,11 @@ export class ExchangeMemory implements Holder {
   readonly #segments = new Map<Uint8Array, { readonly lane: Lane; count: number }>();
   #isClosed = false;
 
-  /** `abort` ends the exchange when it is evicted. */
-  constructor(pool: MemoryPool, abort: () => void) {
+  constructor(pool: MemoryPool, client: Client) {
+    this.connection = client.connectionId ?? Symbol();
+    this.remote = client.remote ?? 'gateway';
     this.#pool = pool;
-    this.#abort = abort;
+    this.#client = client;
     this.#buffers = pool.calls.charge();
     pool.evictor.join(this);
   }
@@ -35,11 +41,12 @@ export class ExchangeMemory implements Holder {
     if (!this.#isClosed) this.#buffers.resize(bytes);
   }
 
-  /** Waits for the memory of a large body. Rejects with Canceled after close(). */
+  /** Waits for the memory of a large body. Rejects like Lane.acquire(), and with Canceled after close(). */
   async reserve(bytes: number): Promise<Permit> {
     const onCancel = (cancel: () => void): void => (this.#isClosed ? cancel() : void (this.#cancelWait = cancel));
     this.isWaiting = true;
-    this.#reservation = await this.#pool.requests.acquire(bytes, { connection: this, cancelled: false, onCancel });
+    const { connection } = this;
+    this.#reservation = await this.#pool.requests.acquire(bytes, { connection, cancelled: false, onCancel });
     this.isWaiting = false;
     if (this.#isClosed) this.#reservation.release();
     return this.#reservation;
@@ -75,7 +82,7 @@ export class ExchangeMemory implements Holder {
 
   evict(): void {
     this.close();
-    this.#abort();
+    this.#client.abort();
   }
 
   close(): void {

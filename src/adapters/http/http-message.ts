@@ -12,6 +12,8 @@ export interface HttpRequest {
   readonly isTls: boolean;
   /** Queues are fair among connections. Requests without an ID count as one. */
   readonly connectionId?: symbol | undefined;
+  /** The client's address and port, for the log. */
+  readonly remote?: string | undefined;
   /** May be read at most once. Throws if the client disconnects before the body ends. */
   readonly body: AsyncIterable<Uint8Array>;
   /** See HttpExchange. */

@@ -230,6 +230,7 @@ class NodeRequest implements HttpRequest {
   readonly search: string;
   readonly isTls: boolean;
   readonly connectionId: symbol;
+  readonly remote: string;
   isBodyRead = false;
   readonly #message: IncomingMessage;
   readonly #gone = new AbortController();
@@ -243,6 +244,7 @@ class NodeRequest implements HttpRequest {
     this.isTls = message.socket instanceof TLSSocket;
     this.connectionId = connectionIds.get(message.socket) ?? Symbol();
     connectionIds.set(message.socket, this.connectionId);
+    this.remote = remoteOf(message.socket);
     out.on('close', () => {
       if (!out.writableFinished) this.#gone.abort();
     });

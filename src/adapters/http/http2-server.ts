@@ -62,12 +62,13 @@ async function sendParts(
 }
 
 function requestOf(exchange: HttpExchange): HttpRequest {
-  const { method, target, isTls, connectionId, signal } = exchange;
+  const { method, target, isTls, connectionId, remote, signal } = exchange;
   return {
     ...parseTarget(target),
     method,
     isTls,
     connectionId,
+    remote,
     signal,
     expectBody: (bytes) => exchange.expectBody?.(bytes),
     header: (name) => exchange.header(name),

@@ -9,6 +9,8 @@ export interface HttpExchange {
   readonly isTls: boolean;
   /** Queues are fair among connections. Requests without an ID count as one. */
   readonly connectionId?: symbol | undefined;
+  /** The client's address and port, for the log. */
+  readonly remote?: string | undefined;
   /** `name` must be in lower case. `host` returns the request's authority. */
   header(name: string): string | undefined;
   /** Readable at most once. Throws if the client disconnects before the end of the body. */

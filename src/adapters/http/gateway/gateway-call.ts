@@ -34,9 +34,10 @@ export class GatewayCall implements GatewayTransportCall {
   constructor(request: HttpRequest, pool: MemoryPool, isBidirectional: boolean) {
     this.#request = request;
     this.timeoutMs = timeoutOf(request.header('grpc-timeout'));
-    this.peer = { address: 'gateway', connection: request.connectionId, isTls: request.isTls, commonName: undefined };
     this.#laneOf = (bytes) => (isBidirectional ? pool.events : pool.laneOfResponse(bytes));
-    this.memory = new ExchangeMemory(pool, () => request.abort());
+    this.memory = new ExchangeMemory(pool, request);
+    const { connectionId: connection, isTls } = request;
+    this.peer = { address: this.memory.remote, connection, isTls, commonName: undefined };
     if (request.signal.aborted) this.close();
     else request.signal.addEventListener('abort', () => this.close(), { once: true });
   }

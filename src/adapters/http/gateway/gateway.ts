@@ -166,8 +166,8 @@ export class JsonGateway {
 
   /** The rest of the body is not read meanwhile. What has arrived counts among the calls, which bounds the queue. */
   async #reserve(request: HttpRequest, memory: ExchangeMemory, bodyBytes: number): Promise<Permit> {
-    if (!this.#pool.admitsCall(memory, BODY_COPIES * bodyBytes)) {
-      this.#pool.refusals.record('pending-requests', { remote: 'gateway' });
+    if (!this.#pool.admitsCall(memory.connection, BODY_COPIES * bodyBytes)) {
+      this.#pool.refusals.record('pending-requests', { remote: memory.remote });
       throw etcdError('TooManyRequests');
     }
     memory.bufferBytes += BODY_COPIES * LARGE_BODY_BYTES;

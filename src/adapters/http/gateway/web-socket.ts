@@ -7,6 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { WebSocketServer, type WebSocket } from 'ws';
+import { remoteOf } from '#core/base/ip-address.ts';
 import type { MemoryPool } from '#server/callers/memory-pool.ts';
 import { ExchangeMemory } from '../exchange-memory.ts';
 import { piecesOf, textsOf, type HttpRequest, type HttpResponse } from '../http-message.ts';
@@ -55,7 +56,11 @@ export class WebSocketGateway {
     const gone = new AbortController();
     client.on('error', () => client.terminate());
     client.on('close', () => gone.abort());
-    const held = new ExchangeMemory(this.#pool, () => client.terminate());
+    const held = new ExchangeMemory(this.#pool, {
+      connectionId: Symbol(),
+      remote: remoteOf(message.socket),
+      abort: () => client.terminate(),
+    });
     message.socket.on('data', ({ length }: Buffer) => this.#pool.noteGarbage(length));
     const request = this.#requestOf(message, client, gone.signal, held);
     try {
@@ -79,7 +84,8 @@ export class WebSocketGateway {
     return {
       ...target,
       method: 'POST',
-      connectionId: Symbol(),
+      connectionId: held.connection,
+      remote: held.remote,
       isTls: message.socket instanceof TLSSocket,
       signal,
       body: this.#gateway.takesStream(target.path) ? parts : firstValue(parts, this.#gateway.bodyBytesMax),

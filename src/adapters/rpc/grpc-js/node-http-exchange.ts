@@ -3,6 +3,7 @@
 import http2 from 'node:http2';
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { TLSSocket } from 'node:tls';
+import { remoteOf } from '#core/base/ip-address.ts';
 import type { Holder, OwedVisitor } from '#server/callers/evictor.ts';
 import type { Permit } from '#server/callers/lane.ts';
 import type { MemoryPool } from '#server/callers/memory-pool.ts';
@@ -11,11 +12,15 @@ import type { HttpExchange } from '#server/callers/http-exchange.ts';
 /** Estimated memory of an exchange, including its handler's state. */
 const EXCHANGE_BYTES = 16 * 1024;
 
+const connectionIds = new WeakMap<object, symbol>();
+
 export class NodeHttpExchange implements HttpExchange, Holder {
   readonly method: string;
   readonly target: string;
   readonly isTls: boolean;
-  readonly connection: unknown = this;
+  readonly connectionId: symbol;
+  readonly remote: string;
+  readonly isSingleCall = true;
   movedBytes = 0;
   readonly #stream: ServerHttp2Stream;
   readonly #headers: IncomingHttpHeaders;
@@ -30,6 +35,10 @@ export class NodeHttpExchange implements HttpExchange, Holder {
     this.method = headers[':method'] ?? '';
     this.target = headers[':path'] ?? '';
     this.isTls = stream.session?.socket instanceof TLSSocket;
+    this.remote = remoteOf(stream.session?.socket ?? {});
+    const session = stream.session ?? stream;
+    this.connectionId = connectionIds.get(session) ?? Symbol();
+    connectionIds.set(session, this.connectionId);
     pool.evictor.join(this);
     stream.on('error', () => {});
     stream.on('close', () => {
@@ -37,6 +46,10 @@ export class NodeHttpExchange implements HttpExchange, Holder {
       pool.evictor.leave(this);
       if (!this.#isResponseComplete || stream.rstCode !== http2.constants.NGHTTP2_NO_ERROR) this.#gone.abort();
     });
+  }
+
+  get connection(): symbol {
+    return this.connectionId;
   }
 
   get signal(): AbortSignal {

@@ -3,14 +3,14 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { queryObjects } from 'node:v8';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { JsonGateway } from '#adapters/http/gateway/gateway.ts';
 import type { GatewayTransportCall } from '#adapters/http/gateway/ports.ts';
 import { WebSocketGateway } from '#adapters/http/gateway/web-socket.ts';
-import { textsOf, type BodyPart, type HttpResponse } from '#adapters/http/http-message.ts';
+import { textsOf, type BodyPart, type HttpRequest, type HttpResponse } from '#adapters/http/http-message.ts';
 import { encodeEvent, encodeKeyValue } from '#core/gen/mvccpb.ts';
-import { encodeRangeResponse, encodeWatchResponse } from '#core/gen/rpc.ts';
+import { encodePutResponse, encodeRangeResponse, encodeWatchResponse } from '#core/gen/rpc.ts';
 import { MemoryPool } from '#server/callers/memory-pool.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 
@@ -26,7 +26,7 @@ function rig(callsMax: number, hasLength = true, poolBytes = 16 * MIB) {
     return { message() {}, halfClosed() {}, reset() {}, drained() {} };
   };
   const gateway = new JsonGateway({ maxReceiveBytes: 2 * MIB, open }, pool, callsMax);
-  const put = (valueChars: number, path = '/v3/kv/put'): Promise<HttpResponse> => {
+  const put = (valueChars: number, path = '/v3/kv/put', client: Partial<HttpRequest> = {}): Promise<HttpResponse> => {
     const json = Buffer.from(`{"value":"${'A'.repeat(valueChars)}"}`);
     async function* body(): AsyncGenerator<Uint8Array> {
       for (let at = 0; at < json.length; at += 65_536) yield json.subarray(at, at + 65_536);
@@ -41,6 +41,7 @@ function rig(callsMax: number, hasLength = true, poolBytes = 16 * MIB) {
       body: body(),
       signal: new AbortController().signal,
       abort: () => {},
+      ...client,
     });
   };
   /** Resolves to the next call that the gateway has opened. */
@@ -91,6 +92,31 @@ test('bodies are refused once the waiting ones fill the memory for calls', async
   const responses = Array.from({ length: 200 }, () => put(200_000));
   expect((await responses.at(-1))?.body).toContain('too many requests');
   expect(pool.usedBytes).toBeLessThan(pool.sizeBytes);
+});
+
+test("a call holds its memory under its client's connection, and is evicted under its address", async () => {
+  const { clock, pool, put, next } = rig(100);
+  const client = { connectionId: Symbol(), remote: '192.0.2.7:4000' };
+  const record = vi.spyOn(pool.refusals, 'record');
+  const response = put(MIB, '/v3/kv/put', client);
+  const call = await next();
+  expect(call.peer).toMatchObject({ address: client.remote, connection: client.connectionId });
+  expect(pool.requests.bytesOf(client.connectionId)).toBeGreaterThan(MIB);
+  call.sendUnary(encodePutResponse({ prevKv: encodeKeyValue({ value: new Uint8Array(24 * MIB) }) }));
+  await response;
+  clock.advance(1000);
+  expect(record.mock.calls).toMatchObject([['memory', { remote: client.remote }]]);
+});
+
+test('a read that its client aborts returns its memory', async () => {
+  const { pool, put, next } = rig(100);
+  const gone = new AbortController();
+  const response = put(4, '/v3/kv/range', { signal: gone.signal });
+  (await next()).sendUnary(rangeOf(MIB));
+  await response;
+  expect(pool.usedBytes).toBeGreaterThan(MIB);
+  gone.abort();
+  expect(pool.usedBytes).toBe(0);
 });
 
 test('calls that share a large response each need only a window to print it', async () => {
