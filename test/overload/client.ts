@@ -25,6 +25,9 @@ export interface ClientOptions {
   readonly isStalled?: boolean;
   /** A request ends with a frame of its own, this much later. */
   readonly endDelayMs?: number;
+  /** A stream without a window blocks the others, as in a proxy whose buffer is full. */
+  readonly isProxy?: boolean;
+  readonly oneWayMs?: number;
 }
 
 export interface Call {
@@ -50,7 +53,7 @@ export class Client {
   readonly socket: Socket;
   /** A stopped process reads nothing from its socket. */
   isStopped = false;
-  unreadBytes = 0;
+  readonly #unread: Buffer[] = [];
   readonly #loop: EventLoop;
   readonly #options: ClientOptions;
   readonly #streams = new Map<number, Stream>();
@@ -76,7 +79,7 @@ export class Client {
       writev: (parts, done) => {
         const bytes = Buffer.concat(parts.map(({ chunk }) => chunk as Buffer));
         loop.spend(COST.socketWrite + COST.writtenByte * bytes.length);
-        loop.remote.at(loop.nowMs + COST.oneWay, () => this.#receive(bytes));
+        loop.remote.at(loop.nowMs + (options.oneWayMs ?? COST.oneWay), () => this.#receive(bytes));
         // As over TLS, a write completes only when the loop polls.
         loop.io.at(0, done);
       },
@@ -98,6 +101,15 @@ export class Client {
     this.#pumpAfter(0);
   }
 
+  get unreadBytes(): number {
+    return this.#unread.reduce((sum, { length }) => sum + length, 0);
+  }
+
+  resume(): void {
+    this.isStopped = false;
+    for (const bytes of this.#unread.splice(0)) this.#receive(bytes);
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#streams.clear();
@@ -115,12 +127,13 @@ export class Client {
   }
 
   #pump(): void {
-    const { endDelayMs, sendBytesPerMs = Infinity } = this.#options;
+    const { endDelayMs, isProxy = false, sendBytesPerMs = Infinity } = this.#options;
     const { remote } = this.#loop;
     for (const id of this.#sending) {
       if (this.#sendWindow === 0) return;
-      this.#sending.delete(id);
       const stream = this.#streams.get(id);
+      if (isProxy && stream?.creditBytes === -this.#initialWindow && stream.unsent.length > 0) return;
+      this.#sending.delete(id);
       if (stream === undefined) continue;
       const part = stream.unsent.subarray(
         0,
@@ -140,11 +153,11 @@ export class Client {
   }
 
   #send(bytes: Buffer): void {
-    this.#loop.io.at(this.#loop.remote.nowMs + COST.oneWay, () => this.socket.push(bytes));
+    this.#loop.io.at(this.#loop.remote.nowMs + (this.#options.oneWayMs ?? COST.oneWay), () => this.socket.push(bytes));
   }
 
   #receive(bytes: Buffer): void {
-    if (this.isStopped) return void (this.unreadBytes += bytes.length);
+    if (this.isStopped) return void this.#unread.push(bytes);
     for (let at = 0; at < bytes.length;) {
       const end = at + 9 + bytes.readUIntBE(at, 3);
       this.#onFrame(bytes[at + 3]!, bytes[at + 4]!, bytes.readUInt32BE(at + 5), bytes.subarray(at + 9, end));
@@ -183,6 +196,7 @@ export class Client {
     const stream = this.#streams.get(id);
     this.#streams.delete(id);
     this.#unreported.delete(id);
+    if (this.#options.isProxy === true) this.#pumpAfter(0);
     stream?.onEnd(status);
   }
 

@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import type { ClientOptions } from './client.ts';
 import { descendingLists, gets, lists, Load, puts, type Requests, watchAll, Watcher } from './loads.ts';
-import { type Rig, startMember } from './member.ts';
+import { expectAllReturned, type Rig, startMember } from './member.ts';
 
 const MIB = 1024 ** 2;
 const SLOW = { hasFixedWindow: true, readBytesPerMs: 256, sendBytesPerMs: 256 };
@@ -55,13 +55,6 @@ async function filledMember(largeKeys = 6): Promise<Rig> {
   return rig;
 }
 
-async function expectPermitsReturned({ disconnectAll, loop, pool }: Rig): Promise<void> {
-  disconnectAll();
-  await loop.runFor(1000);
-  expect(pool.lanes.map((lane) => [lane.usedBytes, lane.wantedBytes])).toEqual(pool.lanes.map(() => [0, 0]));
-  expect(pool.evictor.holders).toBe(0);
-}
-
 const LANES = Object.keys(CROWDS) as (keyof typeof CROWDS)[];
 // Watches that are open hold `standing` whatever their clients do.
 const CASES = LANES.flatMap((lane) =>
@@ -104,7 +97,7 @@ test.each(CASES)('with $lane $state, every other lane is served, and all permits
   }
   for (const { lagMs } of watchers) expect(lagMs).toBeLessThan(1000);
   expect(rig.refusals.count('memory') > 0).toBe(state === 'stalled');
-  await expectPermitsReturned(rig);
+  await expectAllReturned(rig);
 });
 
 test('a burst of large writes on one connection waits, and none is refused', async () => {
@@ -113,7 +106,7 @@ test('a burst of large writes on one connection waits, and none is refused', asy
   const burst = new Load(rig, () => request);
   await burst.once(140);
   expect([burst.served, rig.peaks.clients < 1]).toEqual([140, true]);
-  await expectPermitsReturned(rig);
+  await expectAllReturned(rig);
 });
 
 test('a range above the size of the pool is served, and its slow readers hold up no list', async () => {
@@ -127,7 +120,7 @@ test('a range above the size of the pool is served, and its slow readers hold up
   expect([huge.served, [huge, short, ...slow].flatMap(({ errors }) => [...errors])]).toEqual([1, []]);
   expect(short.served).toBeGreaterThan(0);
   expect(short.slowestMs).toBeLessThan(200);
-  await expectPermitsReturned(rig);
+  await expectAllReturned(rig);
 });
 
 test('while the socket buffers are full, a client that reads is served, and a stopped one gets little', async () => {
@@ -137,7 +130,7 @@ test('while the socket buffers are full, a client that reads is served, and a st
   const get = (): void => client.call(...gets('large0')(0), { onEnd: (status) => statuses.push(status) });
   // The first reads open the client's window.
   for (const socketBytes of [0, rig.pool.sizeBytes / 2]) {
-    rig.pool.noteProcessUse(0.5, socketBytes);
+    rig.shortage.noteProcessUse(0.5, socketBytes);
     for (let i = 0; i < 20; i++) get();
     await rig.loop.runFor(5000);
   }
@@ -147,6 +140,7 @@ test('while the socket buffers are full, a client that reads is served, and a st
   await rig.loop.runFor(5000);
   expect(client.unreadBytes).toBeGreaterThan(0);
   expect(client.unreadBytes).toBeLessThan(400_000);
+  await expectAllReturned(rig);
 });
 
 test('the reads of a crowd that waits for a large key are not built before their turn', async () => {
@@ -157,4 +151,5 @@ test('the reads of a crowd that waits for a large key are not built before their
   await rig.loop.runFor(1000);
   expect(rig.pool.reads.waitingConnections().length).toBeGreaterThan(250);
   expect(totals.ranges - before).toBeLessThan(50);
+  await expectAllReturned(rig);
 });

@@ -9,7 +9,7 @@ import {
   SortOrder,
 } from '#core/gen/rpc.ts';
 import { KVService, WatchService } from '#core/gen/services.ts';
-import { type ClientOptions, OK } from './client.ts';
+import { type Client, type ClientOptions, OK } from './client.ts';
 import type { Rig } from './member.ts';
 
 const RETRY_MS = 500;
@@ -71,6 +71,7 @@ export function scanningTxns(prefix: string): Requests {
 export class Load {
   served = 0;
   slowestMs = 0;
+  readonly client: Client;
   readonly errors = new Set<string>();
   readonly #rig: Rig;
   readonly #call: (then: (isServed: boolean) => void) => void;
@@ -78,6 +79,7 @@ export class Load {
   constructor(rig: Rig, requests: Requests, options?: ClientOptions) {
     const [client, { remote }] = [rig.connect(options), rig.loop];
     let count = 0;
+    this.client = client;
     this.#rig = rig;
     this.#call = (then) => {
       const startMs = remote.nowMs;

@@ -1,4 +1,5 @@
 /** A real member with its real front end and HTTP/2 transport, on the virtual event loop and on disks in memory. */
+import { expect } from 'vitest';
 import { createEtcdMetrics } from '#adapters/observability/etcd-metrics.ts';
 import type { RootLogger } from '#adapters/observability/logger.ts';
 import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
@@ -18,6 +19,7 @@ import { config as configOf } from '../unit/adapters/config/run.ts';
 import { Client, type ClientOptions } from './client.ts';
 import { COST } from './costs.ts';
 import { EventLoop } from './event-loop.ts';
+import { ShortageCheck } from './shortage-check.ts';
 
 const MIB = 1024 ** 2;
 const logger: RootLogger = { ...silentLogger, level: 'error', panic: fail, fatal: fail, child: () => logger };
@@ -68,7 +70,9 @@ export async function startMember(memoryMib: number) {
   const note = (consumer: keyof typeof peaks, bytes: number): void =>
     void (peaks[consumer] = Math.max(peaks[consumer], bytes / memory.consumers[consumer]));
   const iterationsMs: number[] = [];
+  const shortage = new ShortageCheck(limits.pool);
   loop.onIteration = (tookMs) => {
+    shortage.check();
     const [{ pool }, { buffer }] = [limits, member.state];
     iterationsMs.push(tookMs);
     peaks.clients = Math.max(peaks.clients, pool.usedBytes / memory.poolBytes);
@@ -86,7 +90,19 @@ export async function startMember(memoryMib: number) {
     clients.push(client);
     return client;
   };
-  return { ...limits, loop, member, disk, registry, appliedMs, peaks, iterationsMs, connect, disconnectAll };
+  return { ...limits, loop, member, disk, registry, appliedMs, peaks, iterationsMs, shortage, connect, disconnectAll };
+}
+
+/** Ends the run. No permit or revision hold may outlast its client. */
+export async function expectAllReturned({ disconnectAll, loop, pool, member }: Rig): Promise<void> {
+  disconnectAll();
+  const held = () => [
+    ...pool.lanes.map((lane) => lane.usedBytes + lane.wantedBytes),
+    pool.evictor.holders,
+    member.compactor.holds.size,
+  ];
+  for (let ms = 0; ms < 1000 && Math.max(...held()) > 0; ms += 50) await loop.runFor(50);
+  expect(held()).toEqual(held().fill(0));
 }
 
 /** Each call of the view, and of its cursors, takes time. */

@@ -2,7 +2,7 @@
 import { parseMetrics } from '#core/base/metrics-text.ts';
 import { whySlow } from '#core/base/request-waits.ts';
 import { gets, lists, Load, puts, scanningTxns, Watcher } from './loads.ts';
-import { type Rig, startMember } from './member.ts';
+import { expectAllReturned, type Rig, startMember } from './member.ts';
 
 const POD_BYTES = 15_000;
 
@@ -19,7 +19,7 @@ async function measure(rig: Rig, ms: number, loads: readonly Load[], watchers: r
   rig.iterationsMs.length = 0;
   await rig.loop.runFor(ms);
   const rates = loads.map(({ served }, at) => (1000 * (served - before[at]!)) / ms);
-  return {
+  const figures = {
     /** Calls served per second, by connection and in all. */
     rates,
     goodput: rates.reduce((sum, rate) => sum + rate),
@@ -32,6 +32,8 @@ async function measure(rig: Rig, ms: number, loads: readonly Load[], watchers: r
     slowFor: whySlow(parseMetrics(rig.registry.expose()))?.reason,
     evictions: rig.refusals.count('memory'),
   };
+  await expectAllReturned(rig);
+  return figures;
 }
 
 /** Its keys are in the database, and three watchers have begun while it was idle. */

@@ -25,6 +25,7 @@ import type { PrefixQuotas } from '../usage/prefix-quotas.ts';
 import { earlyOffloadKeys, readInWorker } from './worker-ranges.ts';
 import { isChunkable, openChunkedRange, type ChunkedMessage } from './chunked-range.ts';
 import { ReadAdmission, RESPONSE_TOO_LARGE } from './read-admission.ts';
+import { LargeWrites } from './large-writes.ts';
 import { MeasuredReads, type ReadDurations } from './measured-reads.ts';
 import { rangeStream } from './range-stream.ts';
 import { planRange, planTxn, valueBytesOf, type RangePlan, type ReadPlan } from './read-plan.ts';
@@ -70,6 +71,7 @@ export class KvApi {
   readonly #reads: MeasuredReads;
   readonly #pool: MemoryPool;
   readonly #shared: SharedRanges;
+  readonly #largeWrites: LargeWrites;
   readonly #singleKeyResponse = new SingleKeyResponse();
 
   constructor(deps: KvApiDeps, compactor: Compactor, pool: MemoryPool, durations?: ReadDurations) {
@@ -79,6 +81,7 @@ export class KvApi {
     this.#compactor = compactor;
     this.admission = new ReadAdmission(deps.jobs, pool, deps.clock);
     this.#pool = pool;
+    this.#largeWrites = new LargeWrites(pool);
     this.#shared = new SharedRanges(deps.store);
   }
 
@@ -113,10 +116,17 @@ export class KvApi {
   /** Above this backlog, RangeStream waits before it reads the next chunk. */
   get readAheadBytes(): number {
     const { limitBytes, usedBytes } = this.#pool.reads;
-    return Math.min(Math.max(0, limitBytes - usedBytes) * READ_AHEAD_SHARE, READ_AHEAD_BYTES_MAX);
+    return Math.min(
+      Math.max(0, limitBytes - usedBytes, this.#pool.spareBytes) * READ_AHEAD_SHARE,
+      READ_AHEAD_BYTES_MAX,
+    );
   }
 
   put(caller: Caller, put: Proposal<'put'>): Promise<PutResponseInit> {
+    return this.#largeWrites.run(caller, () => this.#put(caller, put));
+  }
+
+  #put(caller: Caller, put: Proposal<'put'>): Promise<PutResponseInit> {
     this.#requireSpace(putCost(put.request));
     validatePut(put.request);
     return (
@@ -131,6 +141,10 @@ export class KvApi {
 
   /** For txns that write. Read-only txns use readTxn(). */
   txn(caller: Caller, txn: Proposal<'txn'>): Promise<Responses['txn']> {
+    return this.#largeWrites.run(caller, () => this.#txn(caller, txn));
+  }
+
+  #txn(caller: Caller, txn: Proposal<'txn'>): Promise<Responses['txn']> {
     const { request } = txn;
     const cost = txnCost(request);
     const isMark = cost > 0 && this.#deps.limits.autoDisarm && isCompactionMark(request);

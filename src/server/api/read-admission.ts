@@ -40,14 +40,23 @@ const POOL_BYTES_PER_READ = 24 * 1024 ** 2;
 const WAITING_BYTES_MAX = 128 * 1024 ** 2;
 /** A read of at most this much work needs no slot. Time is no criterion: under load, any read may take several slices. */
 const SHORT_UNITS = 4096;
+/** Limit on the short reads that run without a wait for memory. */
+const SHORT_RUNNING_MAX = 48;
 /** A waiting call takes about as much memory as a response of this size. */
 const UNCOUNTED_BYTES_MAX = 4096;
-/** A response that could be sent in chunks is built whole up to this share of the free memory. */
+/** A response that could be sent in chunks is built whole within the spare memory, or this share of the free memory. */
 const WHOLE_SHARE = 1 / 4;
+/** gRPC cannot send a longer message. The chunks' plan finds that out without building it. */
+const WHOLE_BYTES_MAX = 2 ** 31;
 
 /** The result of an attempt that has given up. */
 const DROPPED = Symbol('dropped');
 type Outcome<T> = T | typeof DROPPED;
+
+interface Tried<T> {
+  readonly result: Outcome<T>;
+  readonly bytes: number;
+}
 
 export class ReadAdmission {
   readonly #jobs: JobRunner;
@@ -55,12 +64,14 @@ export class ReadAdmission {
   readonly #slots: FairSemaphore;
   /** A pass may take seconds and needs little memory, so it must not occupy one of a small member's few slots. */
   readonly #passSlots: FairSemaphore;
+  readonly #shortSlots: FairSemaphore;
 
   constructor(jobs: JobRunner, pool: MemoryPool, clock: Clock) {
     this.#jobs = jobs;
     this.#pool = pool;
     const queue = { waitingBytesMax: WAITING_BYTES_MAX, nowMs: () => clock.monotonicMs() };
     this.#passSlots = new FairSemaphore({ ...queue, slots: RUNNING_MAX });
+    this.#shortSlots = new FairSemaphore({ ...queue, slots: SHORT_RUNNING_MAX, waitingBytesMax: Infinity });
     this.#slots = new FairSemaphore({
       get slots(): number {
         return Math.min(Math.ceil(pool.sizeBytes / POOL_BYTES_PER_READ), RUNNING_MAX);
@@ -89,10 +100,11 @@ export class ReadAdmission {
   /** Returns whether a response that was built synchronously may be sent. If not, drop it and call withPermit(). */
   admit(caller: Caller, bytes: number): boolean {
     if (bytes <= UNCOUNTED_BYTES_MAX) return true;
-    const isAdmitted = !this.mustWait(caller, bytes);
-    if (isAdmitted) this.#pool.noteBuilt(bytes);
-    else this.#pool.noteGarbage(bytes);
-    return isAdmitted;
+    const permit = this.#pool.laneOfResponse(bytes).tryAcquire(bytes, caller.connection);
+    permit?.release();
+    if (permit === undefined) this.#pool.noteGarbage(bytes);
+    else this.#pool.noteBuilt(bytes);
+    return permit !== undefined;
   }
 
   /** For a response of about `bytes`. Rejects with Canceled once the caller is gone, or with the error of `read`. */
@@ -116,13 +128,10 @@ export class ReadAdmission {
   /** Rejects with TooManyRequests, RESPONSE_TOO_LARGE, Canceled once the caller is gone, or the job's error. */
   async run<T>(caller: Caller, make: () => ResponseJob<T>, mayChunk = false): Promise<T> {
     if (!this.hasFreeSlot) {
-      // A short read must not queue behind long ones. The permits limit how many try at once, and give them fair turns.
-      const attempt = new Attempt(this.#pool, caller, await this.#pool.reads.acquire(READ_BYTES_MAX, caller));
-      attempt.bytesMax = READ_BYTES_MAX;
-      const result = await attempt.settle(() => this.#jobs.run(countedJob(attempt, make(), SHORT_UNITS)));
+      const { result, bytes } = await this.#tryShort(caller, make);
       if (result !== DROPPED) return result;
       // Chunks need no slot either.
-      if (mayChunk && attempt.bytes > READ_BYTES_MAX) throw RESPONSE_TOO_LARGE;
+      if (mayChunk && bytes > Math.max(READ_BYTES_MAX, this.#pool.spareBytes)) throw RESPONSE_TOO_LARGE;
     }
     return this.#repeat(caller, mayChunk, (attempt) => this.#jobs.run(countedJob(attempt, make(), Infinity)));
   }
@@ -144,12 +153,29 @@ export class ReadAdmission {
     });
   }
 
+  /** A short read must not queue behind long ones. In a shortage, the permits limit how many try at once. */
+  async #tryShort<T>(caller: Caller, make: () => ResponseJob<T>): Promise<Tried<T>> {
+    const { reads } = this.#pool;
+    const read = async (permit: Permit): Promise<Tried<T>> => {
+      const attempt = new Attempt(this.#pool, caller, permit);
+      attempt.bytesMax = READ_BYTES_MAX;
+      const result = await attempt.settle(() => this.#jobs.run(countedJob(attempt, make(), SHORT_UNITS)));
+      return { result, bytes: attempt.bytes };
+    };
+    const tried = await this.#shortSlots.run(caller, async () => {
+      const permit = reads.tryAcquire(READ_BYTES_MAX, caller.connection);
+      return permit && read(permit);
+    });
+    return tried ?? read(await reads.acquire(READ_BYTES_MAX, caller));
+  }
+
   async #repeat<T>(caller: Caller, mayChunk: boolean, read: (attempt: Attempt) => Promise<Outcome<T>>): Promise<T> {
     const pool = this.#pool;
     for (let permit: Permit | undefined; ;) {
       const attempt = new Attempt(pool, caller, permit);
       const start = (): Promise<Outcome<T>> => {
-        attempt.bytesMax = Math.max(READ_BYTES_MAX, mayChunk ? pool.freeBytes * WHOLE_SHARE : pool.responseBytesMax);
+        const wholeBytes = Math.min(Math.max(pool.spareBytes, pool.freeBytes * WHOLE_SHARE), WHOLE_BYTES_MAX);
+        attempt.bytesMax = Math.max(READ_BYTES_MAX, mayChunk ? wholeBytes : pool.responseBytesMax);
         return read(attempt);
       };
       const result = await attempt.settle(() => this.#slots.run(caller, start));
@@ -161,7 +187,7 @@ export class ReadAdmission {
         throw RESPONSE_TOO_LARGE;
       }
       // Doubling keeps the work of all dropped attempts below twice that of the last one.
-      const wantedBytes = bytes <= READ_BYTES_MAX ? READ_BYTES_MAX : Math.min(2 * bytes, bytesMax);
+      const wantedBytes = Math.min(2 * bytes, bytes <= READ_BYTES_MAX ? READ_BYTES_MAX : bytesMax);
       permit = await pool.laneOfResponse(wantedBytes).acquire(wantedBytes, caller);
     }
   }

@@ -19,10 +19,12 @@ export interface Holder {
   readonly remote?: string;
   /** As in Caller. A client that waits for memory which it holds itself is not evicted for that. */
   readonly connection: unknown;
-  /** Measures progress: the total bytes that the client has read or sent, or that are no longer needed. */
+  /** Set for an HTTP request. It is evicted alone, so it also yields to the other calls of its connection. */
+  readonly isSingleCall?: boolean;
+  /** Measures progress: the total bytes of messages that the client has read or sent. */
   readonly movedBytes: number;
-  /** How often the server has put off the client's input to serve others. */
-  readonly inputDelays?: number;
+  /** The share of the time since the last call for which the server, and not the client, held up the connection. */
+  takeDelayShare?(): number;
   visitOwed(visit: OwedVisitor): void;
   /** Releases everything at once. */
   evict(): void;
@@ -32,7 +34,9 @@ export interface Holder {
 export interface WatchedPool {
   readonly lanes: readonly Lane[];
   readonly standing: Lane;
+  readonly calls: Lane;
   readonly longReads: Lane;
+  readonly spareBytes: number;
   readonly usedBytes: number;
   readonly floorBytes: number;
   readonly claimedBytes: number;
@@ -43,11 +47,6 @@ export interface WatchedPool {
 
 /** How often the holders' progress is checked. */
 const CHECK_MS = 250;
-/**
- * What a check adds to a stall while the server delays the holder's input. The client's window update may be queued behind
- * its requests. It is not 0, so that a client cannot keep its memory by sending requests forever.
- */
-const DELAYED_CHECK_MS = 10;
 /** How long a stalled holder may keep another client waiting. */
 const WAIT_MS = 2000;
 /** How long a refused client counts as waiting. */
@@ -63,7 +62,6 @@ interface Sample {
   readonly owed: ReadonlyMap<Lane, number>;
   /** The holder has stalled unless its movedBytes reach this by the next check. */
   readonly dueBytes: number;
-  readonly inputDelays: number | undefined;
   /** 0 unless the holder has stalled. */
   readonly stalledMs: number;
   /** How long others have waited during this stall. It counts checks, so a pause of the server is not the holder's. */
@@ -74,8 +72,6 @@ interface Sample {
 type Demand = ReadonlyMap<Lane, ReadonlySet<unknown>>;
 
 export class Evictor {
-  /** Whether the last check found a shortage, in which holders are judged by their progress. */
-  isJudging = false;
   readonly #pool: WatchedPool;
   readonly #clock: Clock;
   readonly #holders = new Set<Holder>();
@@ -115,30 +111,35 @@ export class Evictor {
     this.#isCheckDue = true;
     this.#clock.after(CHECK_MS, () => {
       this.#isCheckDue = false;
-      this.#check();
-      if (this.isJudging) this.watch();
-      this.isJudging &&= this.#isCheckDue;
-      if (!this.isJudging) this.#samples.clear();
+      if (this.#check()) this.watch();
+      if (!this.#isCheckDue) this.#samples.clear();
     });
   }
 
-  #check(): void {
+  /** Returns whether a lane is short. */
+  #check(): boolean {
     const pool = this.#pool;
     const demand = this.#demand();
     // A full lane counts too, so that the records outlast the gaps between a waiting client's calls.
-    this.isJudging = pool.lanes.some((lane) => lane !== pool.standing && (demand.has(lane) || lane.isFull));
-    if (!this.isJudging) return;
+    if (!pool.lanes.some((lane) => lane !== pool.standing && (demand.has(lane) || lane.isFull))) return false;
+    // The HTTP requests of a connection share its delay.
+    const delays = new Map<unknown, number>();
+    for (const holder of this.#holders) {
+      const share = holder.takeDelayShare?.() ?? 0;
+      if (share > 0) delays.set(holder.connection, share);
+    }
     const samples = new Map<Holder, Sample>();
     for (const holder of this.#holders) {
-      const sample = this.#sample(holder, demand);
+      const sample = this.#sample(holder, demand, CHECK_MS * (1 - (delays.get(holder.connection) ?? 0)));
       if (sample !== undefined) samples.set(holder, sample);
     }
     this.#samples = samples;
     for (const lane of pool.lanes) this.#relieve(lane, demand);
+    return true;
   }
 
   #demand(): Demand {
-    const { lanes, longReads, claimedBytes, floorBytes } = this.#pool;
+    const { lanes, calls, longReads, claimedBytes, floorBytes, spareBytes } = this.#pool;
     const nowMs = this.#clock.monotonicMs();
     // These clients need the common memory, whichever lane has borrowed it.
     const common = [
@@ -147,6 +148,7 @@ export class Evictor {
     ];
     const demand = new Map<Lane, Set<unknown>>();
     for (const lane of lanes) {
+      if (spareBytes > 0 && lane.wantedBytes === 0 && !(lane === calls && lane.isFull)) continue;
       const waiting = new Set([...lane.waitingConnections(), ...common]);
       if (waiting.size > 0 && lane.usedBytes >= floorBytes) demand.set(lane, waiting);
     }
@@ -154,7 +156,7 @@ export class Evictor {
   }
 
   /** Returns undefined for a holder that owes nothing. */
-  #sample(holder: Holder, demand: Demand): Sample | undefined {
+  #sample(holder: Holder, demand: Demand, addedMs: number): Sample | undefined {
     const owed = new Map<Lane, number>();
     let owedBytes = 0;
     holder.visitOwed((lane, bytes) => {
@@ -165,12 +167,10 @@ export class Evictor {
     const last = this.#samples.get(holder);
     const isStalled = last !== undefined && holder.movedBytes < last.dueBytes;
     const isBlocking = [...owed.keys()].some((lane) => othersWait(demand, lane, holder));
-    const { inputDelays } = holder;
-    const addedMs = inputDelays === last?.inputDelays ? CHECK_MS : DELAYED_CHECK_MS;
     const blockingMs = isStalled ? last.blockingMs + (isBlocking ? addedMs : 0) : 0;
     const stalledMs = isStalled ? last.stalledMs + addedMs : 0;
     const dueBytes = holder.movedBytes + Math.min(owedBytes, MOVED_BYTES_MIN);
-    return { holder, owed, stalledMs, blockingMs, dueBytes, inputDelays };
+    return { holder, owed, stalledMs, blockingMs, dueBytes };
   }
 
   /** Evicts the largest stalled holders until the rest have STALLED_SHARE of what the lane used. */
@@ -198,7 +198,7 @@ export class Evictor {
   }
 }
 
-function othersWait(demand: Demand, lane: Lane, { connection }: Holder): boolean {
+function othersWait(demand: Demand, lane: Lane, { connection, isSingleCall }: Holder): boolean {
   const waiting = demand.get(lane);
-  return waiting !== undefined && waiting.size > (waiting.has(connection) ? 1 : 0);
+  return waiting !== undefined && waiting.size > (isSingleCall !== true && waiting.has(connection) ? 1 : 0);
 }

@@ -3,10 +3,12 @@
  *
  * Invariants:
  * - Below its floor, a lane grants a permit whatever the other lanes hold. Only a very large one needs free memory.
- * - A connection's waiters are served in order. Only a small permit overtakes those of other connections.
- * - A connection that holds half of the lane waits, so that its slow uploads cannot hold up the others.
+ * - Its limit applies only in a shortage: it grants whatever fits into the pool's spare memory.
+ * - In a shortage, a permit overtakes waiters only if it is small, or half their size. That cannot starve them.
+ * - In a shortage, a connection that holds half of the limit waits, so that its slow uploads cannot hold up the others.
  */
-import { contextCanceled } from '#core/base/etcd-error.ts';
+import { assert } from '#core/base/assert.ts';
+import { contextCanceled, etcdError } from '#core/base/etcd-error.ts';
 import type { Caller } from './caller.ts';
 
 /** Permits up to this size may exceed the lane's limit by its floor, so that they need not wait behind large ones. */
@@ -16,7 +18,11 @@ export type Claimant = Pick<Caller, 'cancelled' | 'connection' | 'onCancel'>;
 
 /** The pool as its lanes use it. */
 export interface LaneOwner {
+  readonly sizeBytes: number;
   readonly floorBytes: number;
+  readonly overtakingBytes: number;
+  /** What the lane may add regardless of its limit. Negative in a shortage. */
+  spareBytesOf(lane: Lane): number;
   limitOf(lane: Lane): number;
   /** The largest permit that the lane may grant from below its floor. */
   solePermitBytesMax(lane: Lane): number;
@@ -28,6 +34,7 @@ interface Waiter {
   readonly bytes: number;
   readonly claimant: Claimant;
   readonly onGranted: (permit: Permit) => void;
+  readonly onRefused: (() => void) | undefined;
 }
 
 export class Permit {
@@ -47,6 +54,7 @@ export class Permit {
 
   /** Never waits or fails: for memory that is already in use. */
   resize(bytes: number): void {
+    assert(bytes >= 0, 'a permit cannot be negative');
     const byBytes = bytes - this.#bytes;
     this.#bytes = bytes;
     if (byBytes !== 0) this.lane.changed(byBytes, this.#connection);
@@ -72,6 +80,10 @@ export class Lane {
   readonly #queues = new Map<unknown, Set<Waiter>>();
   /** The acquired permits of each connection. */
   readonly #acquiredBytes = new Map<unknown, number>();
+  /** The connection that held the most when a permit last changed. */
+  #heaviest: unknown;
+  /** Granted ahead of the waiters since one of them was served in its turn. */
+  #overtakenBytes = 0;
 
   constructor(pool: LaneOwner) {
     this.#pool = pool;
@@ -87,7 +99,8 @@ export class Lane {
   }
 
   get isFull(): boolean {
-    return this.#usedBytes >= this.#pool.floorBytes && this.#usedBytes >= this.limitBytes;
+    const pool = this.#pool;
+    return this.#usedBytes >= pool.floorBytes && pool.spareBytesOf(this) <= 0 && this.#usedBytes >= this.limitBytes;
   }
 
   /** What the next waiter needs, or 0. */
@@ -102,8 +115,17 @@ export class Lane {
     return [...this.#queues].flatMap(([connection, [first]]) => (first?.claimant.cancelled ? [] : [connection]));
   }
 
+  hasWaiters(connection: unknown): boolean {
+    return this.#queues.has(connection);
+  }
+
+  bytesOf(connection: unknown): number {
+    return this.#acquiredBytes.get(connection) ?? 0;
+  }
+
   /** Whether a permit that now has `ownBytes` may have `bytes`. */
   fits(bytes: number, ownBytes = 0): boolean {
+    if (bytes - ownBytes <= this.#pool.spareBytesOf(this)) return true;
     const othersBytes = this.#usedBytes - ownBytes;
     if (othersBytes < this.#pool.floorBytes && bytes <= this.#pool.solePermitBytesMax(this)) return true;
     return othersBytes + bytes <= this.limitBytes;
@@ -116,21 +138,27 @@ export class Lane {
 
   /** Whether the connection may take `bytes` without a wait. */
   admits(bytes: number, connection: unknown): boolean {
-    if (this.#queues.has(connection)) return false;
-    if (this.#queues.size === 0 && this.fits(bytes) && !this.#isGreedy(connection)) return true;
-    return bytes <= SMALL_PERMIT_BYTES && this.#usedBytes + bytes <= this.limitBytes + this.#pool.floorBytes;
+    const isAdmitted =
+      this.#queues.size === 0
+        ? !this.#isGreedy(bytes, connection) && this.#fitsInTurn(bytes, connection)
+        : this.#mayOvertake(bytes, connection, this.wantedBytes);
+    if (isAdmitted) return true;
+    if (bytes > SMALL_PERMIT_BYTES || this.#queues.has(connection)) return false;
+    return bytes <= Math.max(this.limitBytes - this.#usedBytes, this.#pool.spareBytesOf(this)) + this.#pool.floorBytes;
   }
 
   tryAcquire(bytes: number, connection: unknown): Permit | undefined {
-    return this.admits(bytes, connection) ? new Permit(this, bytes, connection) : undefined;
+    if (!this.admits(bytes, connection)) return undefined;
+    if (this.#queues.size > 0) this.#overtakenBytes += bytes;
+    return new Permit(this, bytes, connection);
   }
 
-  /** Rejects with Canceled once the claimant is gone. */
+  /** Rejects with Canceled once the claimant is gone, or with TooManyRequests (see settle()). */
   acquire(bytes: number, claimant: Claimant): Promise<Permit> {
     return new Promise((resolve, reject) => {
       const permit = this.tryAcquire(bytes, claimant.connection);
       if (permit !== undefined) return resolve(permit);
-      const leave = this.enqueue(bytes, claimant, resolve);
+      const leave = this.enqueue(bytes, claimant, resolve, () => reject(etcdError('TooManyRequests')));
       claimant.onCancel?.(() => {
         if (leave()) reject(contextCanceled());
       });
@@ -138,25 +166,53 @@ export class Lane {
   }
 
   /** Calls `onGranted` later. The returned function ends the wait, and returns whether it was still waiting. */
-  enqueue(bytes: number, claimant: Claimant, onGranted: Waiter['onGranted']): () => boolean {
-    const waiter = { bytes, claimant, onGranted };
+  enqueue(bytes: number, claimant: Claimant, onGranted: Waiter['onGranted'], onRefused?: () => void): () => boolean {
+    const waiter = { bytes, claimant, onGranted, onRefused };
     const { connection } = claimant;
     this.#queues.set(connection, (this.#queues.get(connection) ?? new Set<Waiter>()).add(waiter));
     this.#pool.waitersChanged(1);
     return () => this.#remove(connection, waiter);
   }
 
-  /** For the pool: grants permits until the next one does not fit. */
+  /** For the pool: grants permits until the next one does not fit, and then those that may overtake it. */
   serve(): void {
+    let blockedBytes: number | undefined;
     for (const [connection, queue] of this.#queues) {
       const [waiter] = queue;
-      if (waiter === undefined || this.#isGreedy(connection)) continue;
-      if (!this.fits(waiter.bytes)) return;
+      if (waiter === undefined) continue;
+      const { bytes } = waiter;
+      if (blockedBytes !== undefined) {
+        if (!this.#mayOvertake(bytes, connection, blockedBytes)) continue;
+        this.#overtakenBytes += bytes;
+      } else if (this.#isGreedy(bytes, connection)) {
+        continue;
+      } else if (this.#fitsInTurn(bytes, connection)) {
+        this.#overtakenBytes = 0;
+      } else {
+        blockedBytes = bytes;
+        continue;
+      }
       this.#remove(connection, waiter);
       // The loop visits this connection again, after the others.
       if (this.#queues.delete(connection)) this.#queues.set(connection, queue);
-      waiter.onGranted(new Permit(this, waiter.bytes, connection));
+      waiter.onGranted(new Permit(this, bytes, connection));
     }
+  }
+
+  /** Ends every wait of the connection: grants up to `bytesMax`, and refuses the rest. Returns how many it refused. */
+  settle(connection: unknown, bytesMax: number): number {
+    let [leftBytes, refused] = [bytesMax, 0];
+    for (const waiter of this.#queues.get(connection) ?? []) {
+      this.#remove(connection, waiter);
+      if (waiter.bytes <= leftBytes) {
+        leftBytes -= waiter.bytes;
+        waiter.onGranted(new Permit(this, waiter.bytes, connection));
+      } else {
+        refused++;
+        waiter.onRefused?.();
+      }
+    }
+    return refused;
   }
 
   /** For Permit. */
@@ -164,20 +220,37 @@ export class Lane {
     this.#usedBytes += byBytes;
     this.#pool.changed(byBytes);
     if (connection === undefined) return;
-    const bytes = (this.#acquiredBytes.get(connection) ?? 0) + byBytes;
+    const bytes = this.bytesOf(connection) + byBytes;
+    if (bytes > this.bytesOf(this.#heaviest)) this.#heaviest = connection;
     if (bytes === 0) this.#acquiredBytes.delete(connection);
     else this.#acquiredBytes.set(connection, bytes);
   }
 
-  #isGreedy(connection: unknown): boolean {
-    const bytes = this.#acquiredBytes.get(connection);
-    return bytes !== undefined && bytes >= this.limitBytes / 2;
+  #isGreedy(bytes: number, connection: unknown): boolean {
+    if (bytes <= this.#pool.spareBytesOf(this)) return false;
+    const ownBytes = this.bytesOf(connection);
+    return ownBytes > 0 && ownBytes >= this.limitBytes / 2;
+  }
+
+  /** One connection may have taken all the spare memory. The others still get their half of the limit. */
+  #fitsInTurn(bytes: number, connection: unknown): boolean {
+    if (this.fits(bytes)) return true;
+    if (connection === this.#heaviest || bytes > this.#pool.overtakingBytes) return false;
+    return this.#usedBytes - this.bytesOf(this.#heaviest) + bytes <= this.limitBytes / 2;
+  }
+
+  #mayOvertake(bytes: number, connection: unknown, aheadBytes: number): boolean {
+    const pool = this.#pool;
+    if (this.#overtakenBytes >= pool.sizeBytes) return false;
+    if (bytes <= pool.spareBytesOf(this)) return true;
+    return 2 * bytes <= aheadBytes && bytes <= pool.overtakingBytes && !this.#isGreedy(bytes, connection);
   }
 
   #remove(connection: unknown, waiter: Waiter): boolean {
     const queue = this.#queues.get(connection);
     if (queue?.delete(waiter) !== true) return false;
     if (queue.size === 0) this.#queues.delete(connection);
+    if (this.#queues.size === 0) this.#overtakenBytes = 0;
     this.#pool.waitersChanged(-1);
     return true;
   }

@@ -1,10 +1,12 @@
 /**
  * The memory that clients and their pending writes share (ADR 13). Each use holds a permit of one lane.
  *
- * Every lane has a floor, and borrows from the common rest up to a share of what the other lanes leave. Lanes whose
- * clients can wait borrow only half of that, so they retreat as connections and calls arrive, which cannot wait.
+ * Every lane has a floor, and a limit: a share of what the other lanes leave. Lanes whose clients can wait get only half
+ * of that, so they retreat as connections and calls arrive, which cannot wait.
  *
  * Invariants:
+ * - While the pool stays below half and the process is not under pressure, no client waits for memory, is throttled or is
+ *   evicted. Only `calls` and `standing` keep their limits then, because they protect V8's heap.
  * - No read or request waits for memory while it holds a permit that others wait for.
  * - A release wakes the waiters in the same event-loop iteration or the next.
  */
@@ -21,6 +23,8 @@ export const READ_BYTES_MAX = 2 * MIB;
 /** A write stays in memory as its request and as its log entry. */
 export const REQUEST_COPIES = 2;
 
+/** Above this share of the pool, there is a shortage. */
+const AMPLE_SHARE = 1 / 2;
 const FLOOR_SHARE = 1 / 40;
 const FLOOR_BYTES_MAX = 32 * MIB;
 /** Lanes that can wait leave this share free. The events of the largest write need it, because a revision is never split. */
@@ -36,7 +40,7 @@ const RESPONSE_FLOORS_MIN = 3;
 const STANDING_SHARE_MIN = 1 / 4;
 /** Streaming calls count as standing while that lane is below half of the pool, and below this size. */
 const STANDING_STREAMS_BYTES_MAX = 512 * MIB;
-/** Memory that was charged without a wait exhausts the pool at this multiple of its size, or of a lane's maximum. */
+/** Memory that was charged without a wait exhausts the pool at this multiple of its size, or of the calls' maximum. */
 const EXHAUSTED_FACTOR = 1.25;
 /** While the process uses between these shares of its memory, what the lanes may borrow falls to PRESSED_SHARE. */
 const PRESSURE_FROM = 0.7;
@@ -44,17 +48,21 @@ const PRESSURE_TO = 0.85;
 const PRESSED_SHARE = 1 / 8;
 /** Lanes that can wait retreat this much earlier, because the allocator keeps what they have once taken. */
 const WAITING_PRESSURE_LEAD = 0.1;
-/** While socket buffers take between these shares of the pool, what a connection may add falls to UNREAD_BYTES_MIN. */
+/** In a shortage, a connection's unread data falls to UNREAD_BYTES_MIN as socket buffers grow between these shares. */
 const SOCKETS_FROM = 1 / 8;
 const SOCKETS_TO = 1 / 2;
 const UNREAD_SHARE = 1 / 64;
 const UNREAD_BYTES_MIN = 32 * 1024;
+/** A client that has just read promptly may have this share of the pool unread, times the distance to PRESSURE_TO. */
+const PROMPT_UNREAD_SHARE = 1 / 16;
+/** The share of the pool for write buffers in a shortage. */
+export const WRITE_BUFFERS_SHARE = 1 / 8;
 const TURNOVER_BYTES = MIB;
 
 interface LaneRule {
   /** Of the memory that the other lanes leave. */
   readonly share: number;
-  /** More would only lengthen the queues behind the lane, at the page cache's cost. */
+  /** Caps the limit. More would only lengthen the queues behind the lane, at the page cache's cost. */
   readonly bytesMax: number;
   /** Whether clients wait at the limit. Otherwise they are refused. */
   readonly waits: boolean;
@@ -88,8 +96,9 @@ export class MemoryPool implements LaneOwner {
   readonly evictor: Evictor;
   /** Called after every TURNOVER_BYTES of garbage. */
   onTurnover: (() => void) | undefined;
-  /** What one connection may have in the kernel's send buffer. */
-  unreadBytesMax = Infinity;
+  /** How far prompt reading may raise a connection's unreadBytesMax. */
+  promptUnreadBytesMax = 0;
+  #unreadBytesMax = Infinity;
   readonly #clock: Clock;
   #sizeBytes: number;
   /** Limit on each lane that consists of objects, and not of buffers. */
@@ -124,6 +133,17 @@ export class MemoryPool implements LaneOwner {
 
   get floorBytes(): number {
     return Math.min(this.#sizeBytes * FLOOR_SHARE, FLOOR_BYTES_MAX);
+  }
+
+  /** What can be granted before a shortage begins. Negative in a shortage. */
+  get spareBytes(): number {
+    if (this.#waitingLentShare < 1) return -Infinity;
+    return this.#sizeBytes * AMPLE_SHARE - this.#usedBytes - this.#outsideBytes - this.claimedBytes;
+  }
+
+  /** What one connection may have in the kernel's send buffer. */
+  get unreadBytesMax(): number {
+    return this.spareBytes > 0 ? Infinity : this.#unreadBytesMax;
   }
 
   /** What no lane uses or keeps as its floor. Negative while the pool is overdrawn. */
@@ -172,6 +192,11 @@ export class MemoryPool implements LaneOwner {
     return isCrowded || standing.isFull ? undefined : standing.charge(bytes);
   }
 
+  /** For a connection whose waiting uploads block its granted ones. Returns how many did not fit, and were refused. */
+  unblockUploads(connection: unknown): number {
+    return this.requests.settle(connection, this.freeBytes - (1 - this.#lentShare) * this.#sizeBytes);
+  }
+
   laneOfResponse(bytes: number): Lane {
     return bytes <= READ_BYTES_MAX ? this.reads : this.longReads;
   }
@@ -204,7 +229,8 @@ export class MemoryPool implements LaneOwner {
   /** Whether the lane holds so much without a permit's wait that the member is in danger. */
   isExhaustedBy(lane: Lane): boolean {
     if (this.#usedBytes > EXHAUSTED_FACTOR * this.#sizeBytes) return lane.isFull;
-    return lane !== this.longReads && lane.usedBytes > EXHAUSTED_FACTOR * this.#ruleOf(lane).bytesMax;
+    const { waits, bytesMax } = this.#ruleOf(lane);
+    return !waits && lane.usedBytes > EXHAUSTED_FACTOR * bytesMax;
   }
 
   resize(sizeBytes: number, objectBytesMax = Infinity): void {
@@ -222,9 +248,10 @@ export class MemoryPool implements LaneOwner {
     this.#lentShare = lentShareAt(share);
     this.#waitingLentShare = lentShareAt(share + WAITING_PRESSURE_LEAD);
     this.#outsideBytes = socketBytes + forwardedBytes;
-    const spareBytes =
+    const leftBytes =
       socketBytes > SOCKETS_FROM * this.#sizeBytes ? SOCKETS_TO * this.#sizeBytes - socketBytes : Infinity;
-    this.unreadBytesMax = Math.max(UNREAD_BYTES_MIN, spareBytes * UNREAD_SHARE);
+    this.#unreadBytesMax = Math.max(UNREAD_BYTES_MIN, leftBytes * UNREAD_SHARE);
+    this.promptUnreadBytesMax = Math.max(0, PRESSURE_TO - share) * this.#sizeBytes * PROMPT_UNREAD_SHARE;
     if (this.#waiters > 0) this.#wakeSoon();
     if (this.isPressed) this.evictor.watch();
   }
@@ -242,17 +269,22 @@ export class MemoryPool implements LaneOwner {
 
   // ---- LaneOwner ----
 
+  /** What a lane may grant beyond its limit, so that light clients pass heavy ones. */
+  get overtakingBytes(): number {
+    return this.isPressed ? 0 : this.freeBytes - this.#keptBytes;
+  }
+
+  spareBytesOf(lane: Lane): number {
+    return this.#ruleOf(lane).waits ? this.spareBytes : -Infinity;
+  }
+
   limitOf(lane: Lane): number {
     const { share, bytesMax, waits } = this.#ruleOf(lane);
-    const keptBytes = waits ? Math.max(this.claimedBytes, this.#sizeBytes * HEADROOM_SHARE) : 0;
-    const leftBytes = Math.max(0, this.freeBytes + this.#borrowedBy(lane) - keptBytes);
-    // The allocator may keep freed memory for good, and that must not lock out new connections.
-    const bytes =
-      lane === this.standing
-        ? Math.max(this.floorBytes + leftBytes * share, this.#sizeBytes * STANDING_SHARE_MIN * (1 + this.#lentShare))
-        : this.floorBytes + leftBytes * share * (waits ? this.#waitingLentShare : this.#lentShare);
-    const bufferBytes = lane === this.standing ? this.writeBuffers.bytes + this.tlsBuffers.bytes : 0;
-    return Math.min(bytes, bytesMax, waits ? Infinity : this.#objectBytesMax + bufferBytes);
+    const leftBytes = this.freeBytes + this.#borrowedBy(lane) - (waits ? this.#keptBytes : 0);
+    const shareBytes = Math.max(0, leftBytes) * share;
+    if (waits) return Math.min(this.floorBytes + shareBytes * this.#waitingLentShare, bytesMax);
+    if (lane === this.standing) return this.#standingLimit(shareBytes);
+    return Math.min(this.floorBytes + shareBytes * this.#lentShare, bytesMax, this.#objectBytesMax);
   }
 
   solePermitBytesMax(lane: Lane): number {
@@ -273,6 +305,20 @@ export class MemoryPool implements LaneOwner {
     this.#waiters += by;
     this.#wakeSoon();
     this.evictor.watch();
+  }
+
+  /** The free memory that lanes which can wait must leave. */
+  get #keptBytes(): number {
+    return Math.max(this.claimedBytes, this.#sizeBytes * HEADROOM_SHARE);
+  }
+
+  /** Pressure does not reduce the share: the allocator may keep freed memory for good, which must not lock out clients. */
+  #standingLimit(shareBytes: number): number {
+    const leastBytes = this.#sizeBytes * STANDING_SHARE_MIN * (1 + this.#lentShare);
+    // TLS cannot return the write buffers that it took from the spare memory, so they must not displace connections.
+    const surplusBytes = Math.max(0, this.writeBuffers.bytes - this.#sizeBytes * WRITE_BUFFERS_SHARE);
+    const bytes = Math.max(this.floorBytes + shareBytes, leastBytes) + surplusBytes * this.#lentShare;
+    return Math.min(bytes, this.#objectBytesMax + this.writeBuffers.bytes + this.tlsBuffers.bytes);
   }
 
   /** The largest response, once `returnedBytes` are free too. */

@@ -50,9 +50,11 @@ async function connect({ requestBytes = 0, poolBytes = POOL_BYTES, onMessage = (
 
 describe('a connection that fills a lane', () => {
   it('with an unread large response is evicted only after another client has waited 2 s', async () => {
-    const { clock, pool, calls, send, evictions } = await connect();
+    const { clock, pool, calls, client, send, evictions } = await connect();
     await send(headers(1), data(1));
     calls[0]?.sendUnary(new BufferList([Buffer.alloc(POOL_BYTES)], true));
+    // Until the client's window is used up, the delay is the server's.
+    while ((calls[0]?.backlogBytes ?? 0) > POOL_BYTES - 65_530) await client.sync();
     clock.advance(60_000);
     expect([pool.reads.isFull, evictions()]).toEqual([true, 0]);
     anotherWaits(pool.reads);
@@ -245,7 +247,7 @@ describe('a large request', () => {
   it('waits for its window for any time, while the other calls of its connection continue', async () => {
     const clock = new ManualClock();
     const pool = new MemoryPool(clock, 10 * POOL_BYTES);
-    const others = pool.requests.charge(pool.requests.limitBytes);
+    const others = pool.requests.charge(pool.spareBytes);
     const server = await startEchoServer((options) => new H2Transport(options), { pool });
     const session = await connectSession(server.port);
     onTestFinished(async () => {

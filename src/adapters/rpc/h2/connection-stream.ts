@@ -18,6 +18,8 @@ export interface ConnectionStream {
   readonly isRemoteClosed: boolean;
   /** The server has responded, at least in part. A reset by the client then does not count as a flood. */
   readonly hasResponded: boolean;
+  /** The server withholds the window for the rest of the request. */
+  readonly isWaitingForMemory: boolean;
   /** See Holder. */
   visitOwed(visit: OwedVisitor): void;
   /** Returns false when the client sent more than its window allows. `frameBytes` counts padding too. */
@@ -51,6 +53,10 @@ export interface StreamOwner {
   admitsCall(streamId: number, target: string | undefined, ownBytes: number): boolean;
   /** Counts and logs a refusal. */
   refused(limit: Limit, reason: string): void;
+  /** A large request has got its memory, and the client may send the rest. */
+  uploadGranted(streamId: number): void;
+  /** That request has arrived. over() implies it. */
+  uploadEnded(streamId: number): void;
   /** The stream is closed: both sides have finished, or one has reset it. */
   over(stream: ConnectionStream): void;
 }

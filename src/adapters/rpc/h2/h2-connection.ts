@@ -11,6 +11,7 @@ import { type PingPolicy, pingPolicy, TOO_MANY_PINGS } from '../ping-policy.ts';
 import { isPlainHttp } from '../plain-http.ts';
 import type { ResolvedTransportOptions } from '../transport-options.ts';
 import type { Peer } from '../transport.ts';
+import { BlockedUploads } from './blocked-uploads.ts';
 import { STREAM_WINDOW_BYTES } from './connection-stream.ts';
 import type { ConnectionStream, StreamOwner } from './connection-stream.ts';
 import { ConnectionTimers } from './connection-timers.ts';
@@ -58,6 +59,11 @@ const OPEN_STREAMS_MAX = 100_000;
 const TOO_LARGE: Refusal = { httpStatus: 431, code: Code.ResourceExhausted, message: 'the headers are too large' };
 /** Time for the final GOAWAY to reach the client. */
 const LINGER_MS = 500;
+/**
+ * The server's share of a stall while it delays the input: a window update may be queued behind the client's requests.
+ * It is below 1, so that a client cannot keep its memory by sending requests forever.
+ */
+const INPUT_DELAY_SHARE = 0.96;
 
 export interface ConnectionOwner {
   readonly options: ResolvedTransportOptions;
@@ -91,6 +97,9 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   #hasSettings = false;
   readonly #capacity: SocketCapacity;
   readonly #receipts: ReadReceipts;
+  /** Created for the first large request. */
+  #uploads: BlockedUploads | undefined;
+  #wasInputDelayed = false;
   /** Set while reading is paused until the socket drains. */
   #resumeReading: (() => void) | undefined;
   /** Whether a call has written or queued a small response since the last flush. */
@@ -117,7 +126,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.pool = options.pool;
     this.#calls = this.pool.calls.charge();
     this.#capacity = new SocketCapacity(options.clock, this.peer.isTls, this.pool);
-    this.#receipts = new ReadReceipts(this.pool);
+    this.#receipts = new ReadReceipts(this.pool, options.clock);
     this.maxReceiveBytes = options.opener.maxReceiveBytes;
     this.#pings = pingPolicy(options, this.peer.isTls);
     this.#pingAcks = new PingAcks(options.clock, (payload) => {
@@ -130,6 +139,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
       clock: options.clock,
       parser: new FrameParser(this),
       isClosed: () => this.#isClosed,
+      onDelayed: () => (this.#wasInputDelayed = true),
       onError: (error) => this.#fail(error),
     });
     this.#timers = new ConnectionTimers(this, options);
@@ -201,8 +211,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     return this.#streams.size;
   }
 
-  sendPing(): void {
-    this.writer.raw(FrameType.Ping, 0, Buffer.alloc(8));
+  sendPing(payload: Buffer = Buffer.alloc(8)): void {
+    this.writer.raw(FrameType.Ping, 0, payload);
     this.queued();
   }
 
@@ -231,8 +241,29 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     return this.peer.connection;
   }
 
-  get inputDelays(): number {
-    return this.#readScheduler.delays;
+  takeDelayShare(): number {
+    const inputShare = this.#wasInputDelayed ? INPUT_DELAY_SHARE : 0;
+    this.#wasInputDelayed = false;
+    return this.hasChunk || this.#uploads?.isSuspected === true ? 1 : inputShare;
+  }
+
+  uploadGranted(streamId: number): void {
+    this.#uploads ??= new BlockedUploads({
+      clock: this.#owner.options.clock,
+      hasWaitingUploads: () => this.pool.requests.hasWaiters(this.connection),
+      sendPing: (payload) => this.sendPing(payload),
+      unblock: () => {
+        this.#lastRefusedId = this.#lastStreamId;
+        const refused = this.pool.unblockUploads(this.connection);
+        for (let i = 0; i < refused; i++)
+          this.refused('pending-requests', 'no memory for a request that blocks others');
+      },
+    });
+    this.#uploads.noteGranted(streamId);
+  }
+
+  uploadEnded(streamId: number): void {
+    this.#uploads?.noteEnded(streamId);
   }
 
   visitOwed(visit: OwedVisitor): void {
@@ -242,15 +273,12 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
 
   memoryChanged(byBytes: number): void {
     this.#calls.resize(this.#calls.bytes + byBytes);
-    if (byBytes < 0) this.movedBytes -= byBytes;
   }
 
   admitsCall(streamId: number, target: string | undefined, ownBytes: number): boolean {
     if (this.pool.admitsCall(this.connection, this.#calls.bytes - ownBytes)) return true;
     if (this.#owner.options.isUrgent?.(target ?? '') === true) return true;
     this.#lastRefusedId = Math.max(this.#lastRefusedId, streamId);
-    // The release of the call's memory does not show that the client makes progress.
-    this.movedBytes -= ownBytes;
     this.refused('pending-requests', 'no memory for the request');
     return false;
   }
@@ -265,6 +293,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
 
   over(stream: ConnectionStream): void {
     this.#streams.delete(stream.id);
+    this.uploadEnded(stream.id);
     if (stream.hasResponded) this.#guard.onResponded();
     if (!stream.isRemoteClosed) this.#recentlyClosed.note(stream.id);
     if (this.#isGoingAway && this.#streams.size === 0) this.queued();
@@ -320,7 +349,9 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     const stream = this.#streams.get(streamId);
     if (stream === undefined || stream.isRemoteClosed) {
       this.#onStrayFrame(streamId);
-    } else if (!stream.data(buf, from, to, frameBytes, isEnd)) {
+    } else if (stream.data(buf, from, to, frameBytes, isEnd)) {
+      this.#uploads?.noteData(stream, this.#lastStreamId);
+    } else {
       this.#resetStream(streamId, ErrorCode.FlowControlError);
     }
   }
@@ -366,8 +397,6 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     if ((flags & Flag.EndHeaders) === 0) return;
     this.#headerBlock = undefined;
     this.memoryChanged(-block.bytes);
-    // That is not progress: the stream keeps the decoded headers.
-    this.movedBytes -= block.bytes;
     const joined = block.joined();
     this.#onHeaderBlock(streamId, block.isEndOfStream, this.#decoder.decode(joined, 0, joined.length));
   }
@@ -429,6 +458,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     if (streamId !== 0) throw protocolError('PING on a stream');
     if (end - start !== 8) throw frameSizeError('PING', end - start);
     if ((flags & Flag.Ack) !== 0) {
+      this.#uploads?.notePingAck(buf.subarray(start, end));
       if (this.#receipts.noteAck(buf.subarray(start, end))) this.queued();
       return;
     }
@@ -552,7 +582,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
 
   /** Flushes the collected frames, plus queued stream data until the socket holds `wantedBytes`. */
   #write(wantedBytes: number): void {
-    const writeChunkBytes = Math.min(wantedBytes, this.#capacity.bytes + this.pool.unreadBytesMax);
+    const writeChunkBytes = Math.min(wantedBytes, this.#capacity.bytes + this.#receipts.unreadBytesMax);
     const { scheduler, writer } = this;
     if (scheduler.hasReady) {
       // No 'drain' follows a small write, so the recorded socket backlog may be stale.
@@ -591,6 +621,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   #updateSocketBacklog(writtenBytes: number): void {
     const change = this.#capacity.note(writtenBytes, this.#isClosed ? 0 : this.#socket.writableLength);
     if (change !== 0) this.memoryChanged(change);
+    // No stream writes while the client reads a large backlog.
+    if (change < 0) this.movedBytes -= change;
   }
 
   #hasCapacity(writeChunkBytes = this.#capacity.writeChunkBytes): boolean {

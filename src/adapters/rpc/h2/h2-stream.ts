@@ -25,6 +25,9 @@ const STREAM_BYTES = 2048;
 /** Requests up to this size are covered by STREAM_BYTES and not accounted separately. */
 const SMALL_REQUEST_BYTES = 1024;
 
+/** What a queued segment takes of V8's heap. The lane `events` may exceed the heap, so `calls` counts this. */
+const EVENT_SEGMENT_BYTES = 64;
+
 interface PendingStatus {
   readonly code: number;
   readonly message: string;
@@ -98,9 +101,13 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     return this.#areHeadersSent;
   }
 
+  get isWaitingForMemory(): boolean {
+    return this.#upload?.isWaiting === true;
+  }
+
   visitOwed(visit: OwedVisitor): void {
     const { calls, requests, events } = this.#owner.pool;
-    const isSending = !this.#isRemoteClosed && this.#upload?.isWaiting !== true;
+    const isSending = !this.#isRemoteClosed && !this.isWaitingForMemory;
     if (isSending) visit(requests, this.#upload?.bytes ?? 0);
     if (isSending || this.backlogBytes > 0) visit(calls, this.#reportedBytes);
     visit(events, this.#events?.bytes ?? 0);
@@ -125,7 +132,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
       this.#receiver?.message(isEnd && message.length < MARGINED_BYTES_MIN ? message : requestCopy(message));
     } else {
       this.#input().data(buf, start, end);
-      if (this.#upload !== undefined && !this.#needsUpload(this.#upload)) this.#endUpload();
+      if (this.#upload !== undefined && this.#input().missingBytes === 0) this.#onUploaded(this.#upload);
     }
     if (isEnd) this.endOfRequest();
     else if (!this.#isOver) this.#openWindow();
@@ -180,6 +187,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     this.#owner.writer.message(this.id, 0, head, tail);
     this.#owner.scheduler.window -= bytes;
     this.sendWindow -= bytes;
+    this.#owner.movedBytes += bytes;
     this.#owner.written();
   }
 
@@ -260,9 +268,13 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   /** Returns false if it has refused the call for lack of memory. */
   #admit(): boolean {
     if (this.#isOver || this.#owner.admitsCall(this.id, this.#headers.path, this.#reportedBytes)) return true;
+    this.#refuse();
+    return false;
+  }
+
+  #refuse(): void {
     this.#inbound?.discard();
     this.#fail(etcdError('TooManyRequests'));
-    return false;
   }
 
   #input(): Inbound {
@@ -283,20 +295,25 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   #beginUpload(bytes: number): void {
     if (this.#isOver) return;
     this.#endUpload();
-    this.#upload = new Upload(this.#owner.pool.requests, this.peer.connection, bytes, () => {
+    const onGranted = (): void => {
+      this.#owner.uploadGranted(this.id);
       this.#openWindow();
       this.#account();
-    });
+    };
+    this.#upload = new Upload(this.#owner.pool.requests, this.peer.connection, bytes, onGranted, () => this.#refuse());
+    if (!this.#upload.isWaiting) this.#owner.uploadGranted(this.id);
   }
 
   /** A call that may stay open for any time counts its complete message among the calls, so that no write waits for it. */
-  #needsUpload({ isWaiting }: Upload): boolean {
-    if (this.#input().missingBytes > 0) return true;
-    return !isWaiting && this.#receiver?.isStreaming !== true && this.#receiver?.awaitsClients !== true;
+  #onUploaded({ isWaiting }: Upload): void {
+    this.#owner.uploadEnded(this.id);
+    if (isWaiting || this.#receiver?.isStreaming === true || this.#receiver?.awaitsClients === true) this.#endUpload();
   }
 
   #endUpload(): void {
-    this.#upload?.close();
+    if (this.#upload === undefined) return;
+    this.#owner.uploadEnded(this.id);
+    this.#upload.close();
     this.#upload = undefined;
   }
 
@@ -386,7 +403,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     const responseBytes = this.#outbound?.uncountedBytes ?? 0;
     this.#events?.resize(responseBytes);
     const unreservedBytes = Math.max(0, requestBytes - (this.#upload?.bytes ?? 0));
-    const held = this.#baseBytes + unreservedBytes + (this.#events === undefined ? responseBytes : 0);
+    const objectBytes = EVENT_SEGMENT_BYTES * (this.#outbound?.segments ?? 0);
+    const held = this.#baseBytes + unreservedBytes + (this.#events === undefined ? responseBytes : objectBytes);
     if (held === this.#reportedBytes) return;
     this.#owner.memoryChanged(held - this.#reportedBytes);
     this.#reportedBytes = held;

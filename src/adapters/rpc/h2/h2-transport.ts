@@ -18,7 +18,7 @@ export class H2Transport implements RpcTransport, ConnectionOwner {
 
   constructor(options: TransportOptions) {
     this.options = resolveTransportOptions(options);
-    this.writeScheduler = new WriteScheduler(this.options.clock, this.options.pool.evictor, this.options.time);
+    this.writeScheduler = new WriteScheduler(this.options.clock, this.options.time);
   }
 
   get connections(): number {

@@ -65,6 +65,10 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     return this.#isResponseComplete;
   }
 
+  get isWaitingForMemory(): boolean {
+    return this.#body.heldBytes > 0 && this.#standing === undefined;
+  }
+
   visitOwed(visit: OwedVisitor): void {
     // An unread body waits for the server.
     const isSending = !this.#isRemoteClosed && this.#body.heldBytes === 0;
@@ -76,6 +80,7 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
   data(buf: Buffer, start: number, end: number, frameBytes: number, isEnd: boolean): boolean {
     this.#receiveWindow -= frameBytes;
     if (this.#receiveWindow < 0) return false;
+    this.#owner.movedBytes += frameBytes;
     this.#unacknowledged += frameBytes - (end - start);
     if (!this.#isOver && end > start) this.#body.push(buf.subarray(start, end));
     if (isEnd) this.endOfRequest();
@@ -85,6 +90,7 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
 
   endOfRequest(): void {
     this.#isRemoteClosed = true;
+    this.#owner.uploadEnded(this.id);
     this.#body.end();
   }
 
@@ -107,6 +113,10 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     return this.#owner.peer.connection;
   }
 
+  get remote(): string {
+    return this.#owner.peer.address;
+  }
+
   get isTls(): boolean {
     return this.#owner.peer.isTls;
   }
@@ -124,6 +134,7 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
   }
 
   expectBody(bytes: number): void {
+    if (!this.#isOver && !this.#isRemoteClosed) this.#owner.uploadGranted(this.id);
     this.#grant(bytes);
   }
 
@@ -184,6 +195,7 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     writer.beginData(this.id, isLast ? Flag.EndStream : 0, bytes);
     this.#outbound.take(bytes, writer);
     this.#sendWindow -= bytes;
+    this.#owner.movedBytes += bytes;
     this.#account();
     if (isLast) this.#onLastFrame();
     return bytes;

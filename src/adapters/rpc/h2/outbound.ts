@@ -47,6 +47,10 @@ export class Outbound {
     for (const [lane, bytes] of this.#owed) visit(lane, bytes);
   }
 
+  get segments(): number {
+    return this.#segments.size;
+  }
+
   get bytes(): number {
     return this.#bytes;
   }

@@ -17,6 +17,8 @@ export interface ReadSchedulerDeps {
   readonly clock: Clock;
   readonly parser: FrameParser;
   readonly isClosed: () => boolean;
+  /** A time slice has run out with input left. Backpressure does not count. */
+  readonly onDelayed: () => void;
   /** Receives errors thrown by the parser or its sink. */
   readonly onError: (error: unknown) => void;
 }
@@ -24,8 +26,6 @@ export interface ReadSchedulerDeps {
 export class ReadScheduler {
   /** Start of the current time slice. Used as the arrival time of all frames in it. */
   nowMs: number;
-  /** Number of time slices that have run out with input left. Backpressure does not count. */
-  delays = 0;
   readonly #deps: ReadSchedulerDeps;
   /** Bytes that were received and not parsed yet. The socket is paused meanwhile. */
   #later: Buffer | undefined;
@@ -49,7 +49,7 @@ export class ReadScheduler {
     try {
       const parsed = parser.feed(chunk, isDone);
       if (parsed === chunk.length || isClosed()) return;
-      if (this.#pauses === 0) this.delays++;
+      if (this.#pauses === 0) this.#deps.onDelayed();
       this.#later = chunk.subarray(parsed);
       clock.soon(this.pause());
     } catch (error) {

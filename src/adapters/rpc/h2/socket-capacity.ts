@@ -8,7 +8,7 @@
  */
 
 import type { Clock } from '#core/ports/clock.ts';
-import type { MemoryPool } from '#server/callers/memory-pool.ts';
+import { type MemoryPool, WRITE_BUFFERS_SHARE } from '#server/callers/memory-pool.ts';
 
 export const SMALL_WRITE_CHUNK_BYTES = 16 * 1024;
 /** A TLS connection cannot return its grant, so it gets none for less output than this. */
@@ -34,11 +34,8 @@ const NO_GRANT: Grant = { bytes: 0, writeChunkBytes: SMALL_WRITE_CHUNK_BYTES };
 /** For a crowd of readers that outnumbers the full grants. */
 const PARTIAL_GRANT: Grant = { bytes: 128 * 1024, writeChunkBytes: 48 * 1024 };
 const FULL_GRANT: Grant = { bytes: 1024 * 1024, writeChunkBytes: WRITE_CHUNK_BYTES };
-/**
- * The share of the pool for grants. Any connection gets a full grant from its first half, and a partial one from the next
- * quarter. Only one with much output gets a full grant beyond the first half.
- */
-const GRANTS_SHARE = 1 / 8;
+/** From the spare memory, once the full grants are taken. It allows no large chunks, so it needs half as much. */
+const SPARE_GRANT: Grant = { bytes: 512 * 1024, writeChunkBytes: WRITE_CHUNK_BYTES };
 
 export class SocketCapacity {
   readonly #clock: Clock;
@@ -79,14 +76,19 @@ export class SocketCapacity {
     if (this.#grant === FULL_GRANT || waitingBytes < SMALL_WRITE_CHUNK_BYTES) return false;
     const outputBytes = this.#writtenBytes + waitingBytes;
     if (this.#isTls && outputBytes < TLS_GRANT_BYTES_MIN) return false;
-    return this.#take(FULL_GRANT, outputBytes >= PROVEN_BYTES ? 1 : 1 / 2) || this.#take(PARTIAL_GRANT, 3 / 4);
+    const { sizeBytes, spareBytes, writeBuffers } = this.#pool;
+    // Part of the share is kept for connections with much output.
+    const shareBytes = sizeBytes * WRITE_BUFFERS_SHARE;
+    if (this.#take(FULL_GRANT, outputBytes >= PROVEN_BYTES ? shareBytes : shareBytes / 2)) return true;
+    if (waitingBytes >= WRITE_CHUNK_BYTES && this.#take(SPARE_GRANT, writeBuffers.bytes + spareBytes)) return true;
+    return this.#take(PARTIAL_GRANT, (shareBytes * 3) / 4);
   }
 
-  /** Changes to `grant` if all grants then stay within this part of their share. */
-  #take(grant: Grant, part: number): boolean {
-    const { sizeBytes, standing, writeBuffers } = this.#pool;
+  /** Changes to a larger `grant` if all grants then stay within `totalBytesMax`. */
+  #take(grant: Grant, totalBytesMax: number): boolean {
+    const { standing, writeBuffers } = this.#pool;
     const grantedBytes = writeBuffers.bytes - this.#grant.bytes + grant.bytes;
-    if (grant === this.#grant || grantedBytes > sizeBytes * GRANTS_SHARE * part || standing.isFull) return false;
+    if (grant.bytes <= this.#grant.bytes || grantedBytes > totalBytesMax || standing.isFull) return false;
     this.#grant = grant;
     writeBuffers.resize(grantedBytes);
     return true;

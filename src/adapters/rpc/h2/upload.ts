@@ -9,15 +9,20 @@ export class Upload {
   #permit: Permit | undefined;
   readonly #leave: (() => void) | undefined;
 
-  /** `onGranted` is called only after a wait. */
-  constructor(lane: Lane, connection: unknown, messageBytes: number, onGranted: () => void) {
+  /** The callbacks are called only after a wait. */
+  constructor(lane: Lane, connection: unknown, messageBytes: number, onGranted: () => void, onRefused: () => void) {
     const bytes = REQUEST_COPIES * messageBytes;
     this.#permit = lane.tryAcquire(bytes, connection);
     if (this.#permit !== undefined) return;
-    this.#leave = lane.enqueue(bytes, { connection, cancelled: false }, (permit) => {
-      this.#permit = permit;
-      onGranted();
-    });
+    this.#leave = lane.enqueue(
+      bytes,
+      { connection, cancelled: false },
+      (permit) => {
+        this.#permit = permit;
+        onGranted();
+      },
+      onRefused,
+    );
   }
 
   get isWaiting(): boolean {

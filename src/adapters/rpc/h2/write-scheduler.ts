@@ -11,7 +11,6 @@
 
 import type { Clock } from '#core/ports/clock.ts';
 import type { TimeBudget } from '#core/ports/time-budget.ts';
-import type { Evictor } from '#server/callers/evictor.ts';
 
 /** More small calls are expected for this long after a small response. */
 const QUIET_MS = 20;
@@ -31,7 +30,6 @@ export interface ScheduledWriter {
 
 export class WriteScheduler {
   readonly #clock: Clock;
-  readonly #evictor: Pick<Evictor, 'isJudging'>;
   readonly #time: TimeBudget;
   #due: ScheduledWriter[] = [];
   /** Writers waiting to send a chunk, in round-robin order. */
@@ -41,9 +39,8 @@ export class WriteScheduler {
   /** How long streaming writers may still send until the next iteration's writes. */
   #streamingMs = 0;
 
-  constructor(clock: Clock, evictor: Pick<Evictor, 'isJudging'>, time: TimeBudget) {
+  constructor(clock: Clock, time: TimeBudget) {
     this.#time = time;
-    this.#evictor = evictor;
     this.#clock = clock;
   }
 
@@ -89,17 +86,14 @@ export class WriteScheduler {
 
   #sendChunks(startMs: number, hasWaited: boolean): void {
     const endMs = startMs + this.#time.sliceMs('responses', startMs, hasWaited);
-    // When memory is short, a connection that makes no progress may be closed. So every waiting writer
-    // must send a chunk in this iteration.
-    let owed = this.#evictor.isJudging ? this.#waiting.size : 0;
-    const isQuiet = owed === 0 && startMs - this.#respondedMs > QUIET_MS;
+    const isQuiet = startMs - this.#respondedMs > QUIET_MS;
     let nowMs = startMs;
     for (const sender of this.#waiting) {
       this.#waiting.delete(sender);
       if (sender.hasChunk) sender.sendChunk(isQuiet);
       if (sender.hasChunk) this.#waiting.add(sender);
       nowMs = this.#clock.monotonicMs();
-      if (--owed <= 0 && nowMs >= endMs) break;
+      if (nowMs >= endMs) break;
     }
     this.#time.spent(startMs, nowMs);
     this.#sendStreams();

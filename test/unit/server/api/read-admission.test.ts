@@ -170,7 +170,7 @@ describe('with 80 MB', () => {
 
   it('a read that waits for memory holds nothing, and small reads pass it', async () => {
     const { pool, jobs, reads, results, read, settle } = smallRig();
-    const unread = pool.reads.charge(pool.reads.limitBytes);
+    const unread = pool.reads.charge(pool.spareBytes);
     read(1e6);
     read(50_000);
     await settle();
@@ -189,18 +189,24 @@ describe('with 80 MB', () => {
   });
 
   it.each([
-    [17e6, 17e6],
-    [18e6, RESPONSE_TOO_LARGE],
-  ])('a range of %d bytes is built whole only within a quarter of the free pool', async (bytes, result) => {
-    const { pool, results, read, settle } = smallRig();
-    read(bytes, true);
-    await settle();
-    expect([results, pool.refusals.count('response-size')]).toEqual([[result], 0]);
-  });
+    [40e6, 0, 40e6],
+    [41e6, 0, RESPONSE_TOO_LARGE],
+    [7e6, 40e6, 7e6],
+    [8e6, 40e6, RESPONSE_TOO_LARGE],
+  ])(
+    'a range of %d bytes, beside %d, is whole within the spare memory or a quarter of the free',
+    async (bytes, usedBytes, result) => {
+      const { pool, results, read, settle } = smallRig();
+      pool.standing.charge(usedBytes);
+      read(bytes, true);
+      await settle();
+      expect([results, pool.refusals.count('response-size')]).toEqual([[result], 0]);
+    },
+  );
 
   it('a batch of key reads counts its responses before a transport has them', () => {
     const { reads } = smallRig();
     const admitted = Array.from({ length: 100 }, () => reads.admit(new Client('a'), 1e6));
-    expect(admitted.indexOf(false)).toBe(26);
+    expect(admitted.indexOf(false)).toBe(40);
   });
 });

@@ -5,7 +5,7 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 
 const MIB = 1024 ** 2;
 
-/** The lane `reads` is full at 26 MiB. */
+/** The lane `reads` is full at 40 MiB. */
 function rig() {
   const clock = new ManualClock();
   const pool = new MemoryPool(clock, 80 * MIB);
@@ -15,7 +15,7 @@ function rig() {
     const holder = {
       connection,
       movedBytes: 0,
-      inputDelays: 0,
+      takeDelayShare: () => 0,
       owes: true,
       visitOwed: (visit: OwedVisitor): void => visit(lane, holder.owes ? permit.bytes : 0),
       evict: (): void => {
@@ -75,11 +75,10 @@ test.each([
   ['the pool is exhausted', 110, 500],
 ])('a client whose input the server keeps delaying is still evicted if %s', (_, mib, expectedMs) => {
   const { clock, evicted, hold, wait } = rig();
-  const holder = hold('a', mib);
+  hold('a', mib).takeDelayShare = () => 0.96;
   wait();
   let elapsedMs = 0;
   for (; evicted.length === 0 && elapsedMs < 60_000; elapsedMs += 250) {
-    holder.inputDelays++;
     clock.advance(250);
   }
   expect(elapsedMs).toBe(expectedMs);
@@ -87,9 +86,9 @@ test.each([
 
 test('stalled clients that hold most of a lane are evicted, and a larger one that reads is not', () => {
   const { evicted, hold, wait, readFor } = rig();
-  for (let i = 0; i < 4; i++) hold('stalled', 4.5);
+  for (let i = 0; i < 4; i++) hold('stalled', 7);
   wait();
-  readFor(hold('reader', 10), 60_000);
+  readFor(hold('reader', 15), 60_000);
   expect(evicted).toEqual(['stalled']);
 });
 
@@ -115,6 +114,31 @@ test('the holder of another lane is evicted for a refused client, but not for a 
   pool.evictor.noteRefusal('refused');
   clock.advance(2000);
   expect(evicted).toEqual(['long']);
+});
+
+test('no client is evicted for a refused connection while half of the pool is free', () => {
+  const { clock, pool, evicted, hold } = rig();
+  hold('a', 39);
+  pool.evictor.noteRefusal('beyond the limit on open files');
+  clock.advance(60_000);
+  expect(evicted).toEqual([]);
+});
+
+test('a call that waits for the turn of its connection is not stalled, even in an exhausted pool', () => {
+  const { clock, evicted, hold, wait } = rig();
+  hold('a', 1).takeDelayShare = () => 1;
+  Object.assign(hold('a', 110), { isSingleCall: true });
+  wait();
+  clock.advance(60_000);
+  expect(evicted).toEqual([]);
+});
+
+test('a stalled HTTP request yields to the other calls of its connection', () => {
+  const { clock, evicted, hold, wait } = rig();
+  Object.assign(hold('proxy', 40), { isSingleCall: true });
+  wait('proxy');
+  clock.advance(2250);
+  expect(evicted).toEqual(['proxy']);
 });
 
 test('an exhausted pool evicts at once, and a full lane alone does not', () => {

@@ -13,7 +13,8 @@ function rig() {
   const granted: string[] = [];
   const wait = (lane: Lane, mib: number, connection: string) =>
     lane.enqueue(mib * MIB, { connection, cancelled: false }, () => granted.push(connection));
-  const fill = (lane: Lane): Permit => lane.charge(Math.ceil(lane.limitBytes - lane.usedBytes));
+  const fill = (lane: Lane): Permit =>
+    lane.charge(Math.ceil(Math.max(lane.limitBytes - lane.usedBytes, pool.spareBytesOf(lane))));
   return { clock, pool, granted, wait, fill };
 }
 
@@ -35,27 +36,64 @@ test('a release wakes the waiters without a timer, round-robin by connection', (
   clock.advance(0);
   expect(granted).toEqual([]);
   held.resize(held.bytes - 4 * MIB);
-  expect(pool.reads.admits(MIB, 'newcomer')).toBe(false);
   clock.advance(0);
   expect(granted).toEqual(['a', 'b', 'c', 'a']);
 });
 
-test('a small permit overtakes the waiters of other connections, within a bound', () => {
+test('a small permit overtakes larger waiters, up to the headroom', () => {
   const { pool, wait, fill } = rig();
   fill(pool.reads);
   wait(pool.reads, 1, 'a');
+  expect([MIB / 2, MIB].map((bytes) => pool.reads.admits(bytes, 'b'))).toEqual([true, false]);
+  pool.reads.charge(10 * MIB);
+  expect(pool.reads.admits(50_000, 'b')).toBe(false);
+});
+
+test('under pressure, only a permit of 128 KiB overtakes the waiters of other connections, within a floor', () => {
+  const { pool, wait, fill } = rig();
+  pool.noteProcessUse(0.75);
+  fill(pool.reads);
+  wait(pool.reads, 1, 'a');
   expect([pool.reads.admits(50_000, 'a'), pool.reads.admits(50_000, 'b')]).toEqual([false, true]);
+  expect(pool.reads.admits(MIB / 2, 'b')).toBe(false);
   pool.reads.charge(2 * MIB);
   expect(pool.reads.admits(50_000, 'b')).toBe(false);
 });
 
-test('one connection leaves half of a lane to the others', () => {
+test('overlapping smaller permits do not starve a large one', () => {
+  const { clock, pool, granted, wait } = rig();
+  let held: Permit | undefined = pool.longReads.charge(4 * MIB);
+  wait(pool.longReads, 60, 'large');
+  let passed = 0;
+  for (; held !== undefined && passed < 1000; passed++) {
+    const next = pool.longReads.tryAcquire(4 * MIB, 'small');
+    held.release();
+    held = next;
+    clock.advance(0);
+  }
+  expect([granted, passed]).toEqual([['large'], 21]);
+});
+
+test.each(['requests', 'reads', 'longReads', 'events'] as const)(
+  '%s grants one connection half of a large pool, less what is outside, unless the process is under pressure',
+  (name) => {
+    const pool = new MemoryPool(new ManualClock(), 12_000 * MIB);
+    pool.noteProcessUse(0.59, 600 * MIB, 400 * MIB);
+    let mib = 0;
+    while (pool[name].tryAcquire(MIB, 'a') !== undefined) mib++;
+    expect([mib, pool.isExhaustedBy(pool[name])]).toEqual([5000, false]);
+    pool.noteProcessUse(0.61);
+    expect(pool[name].admits(MIB, 'a')).toBe(false);
+  },
+);
+
+test('a connection that has taken the spare memory does not hold up the others', () => {
   const { clock, pool, granted, wait } = rig();
   for (let i = 0; i < 100; i++) wait(pool.requests, 2, 'slow');
   clock.advance(0);
   wait(pool.requests, 2, 'other');
   clock.advance(0);
-  expect(granted).toEqual([...Array(7).fill('slow'), 'other']);
+  expect(granted).toEqual([...Array(20).fill('slow'), 'other']);
 });
 
 test('the other lanes retreat for a response that needs most of the pool', () => {
@@ -104,7 +142,7 @@ test('a member near its limit closes a stalled holder of a full lane, although n
   });
   pool.noteProcessUse(0.69);
   clock.advance(5000);
-  expect(permit.bytes).toBe(26 * MIB);
+  expect(permit.bytes).toBe(40 * MIB);
   pool.noteProcessUse(0.71);
   clock.advance(250);
   expect(permit.bytes).toBe(0);

@@ -7,9 +7,9 @@ import { ManualTimers } from '../../../../support/manual-clock.ts';
 import { FakeClock } from '../fake-clock.ts';
 
 /** A chunk takes 1 ms. It is recorded under its sender's name, in capitals if it may be large. */
-function setUp(held = { isJudging: false }) {
+function setUp() {
   const clock = new ManualTimers();
-  const scheduler = new WriteScheduler(clock, held, new TimeBudget());
+  const scheduler = new WriteScheduler(clock, new TimeBudget());
   const sent: string[] = [];
   const add = (name: string, chunks: number): void => {
     let left = chunks;
@@ -53,12 +53,6 @@ describe('WriteScheduler', () => {
     expect(await iterate()).toBe('A');
   });
 
-  it('sends a small chunk to every connection in one iteration while the memory budget is full', async () => {
-    const { add, iterate } = setUp({ isJudging: true });
-    for (const name of 'abcdef') add(name, 2);
-    expect(await iterate()).toBe('a b c d e f');
-  });
-
   it('gives long responses more time beside other work, up to a limit', async () => {
     const { clock, add, iterate } = setUp();
     add('a', 9);
@@ -90,9 +84,10 @@ describe('SocketCapacity', () => {
   });
 
   it.each([false, true])(
-    'needs a grant for more than small chunks, and keeps it while idle only over TLS: %s',
+    'in a shortage, needs a grant for more than small chunks, and keeps it while idle only over TLS: %s',
     (isTls) => {
       const pool = new MemoryPool(new FakeClock(), 16 * 1024 ** 2);
+      pool.noteProcessUse(0.65);
       const crowd = Array.from({ length: 6 }, () => new SocketCapacity(new FakeClock(), isTls, pool));
       expect(crowd.map((each) => each.grow(2e6))).toEqual([true, true, true, true, true, false]);
       expect(crowd.map((each) => each.writeChunkBytesMax / 1024)).toEqual([256, 48, 48, 48, 48, 16]);
@@ -103,8 +98,21 @@ describe('SocketCapacity', () => {
     },
   );
 
+  it('does not slow a connection, or displace one, for the grants of idle connections', () => {
+    const pool = new MemoryPool(new FakeClock(), 80 * 1024 ** 2);
+    const { limitBytes } = pool.standing;
+    for (let i = 0; i < 70; i++) {
+      const capacity = new SocketCapacity(new FakeClock(), true, pool);
+      capacity.grow(2e6);
+      capacity.idle();
+      expect(capacity.writeChunkBytes).toBe(WRITE_CHUNK_BYTES);
+    }
+    expect(pool.standing.limitBytes - pool.standing.usedBytes).toBe(limitBytes - pool.sizeBytes / 8);
+  });
+
   it('exchanges a partial grant for a full one once it has much output', () => {
     const pool = new MemoryPool(new FakeClock(), 8 * 1024 ** 2);
+    pool.noteProcessUse(0.65);
     const capacity = new SocketCapacity(new FakeClock(), true, pool);
     expect([2e6, 2e6, 9e6].map((bytes) => [capacity.grow(bytes), pool.usedBytes / 1024])).toEqual([
       [true, 128],
