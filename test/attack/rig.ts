@@ -13,6 +13,7 @@ import type { Attack, AttackTarget } from './attack.ts';
 export const ROOT_PASSWORD = 'right';
 
 const HEALTHY_AGAIN_MS = 15_000;
+const FIXED_MEMORY = { NODE_OPTIONS: `--import=${new URL('fixed-memory.mjs', import.meta.url).href}` };
 
 export class Rig {
   readonly server: ServerProcess;
@@ -42,7 +43,7 @@ export class Rig {
     const authority = await folder?.authority('attack');
     const flags = [...(attack.flags ?? []), ...(await tlsFlags(authority))];
     const start = kind === 'etcd' ? startEtcd : startQuorate;
-    const server = await start({ flags, isSecure: folder !== undefined });
+    const server = await start({ flags, env: FIXED_MEMORY, isSecure: folder !== undefined });
     const client = clientOf(server, authority?.cert);
     try {
       const { version, header } = await client.status();
