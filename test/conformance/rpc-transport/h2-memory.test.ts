@@ -154,6 +154,15 @@ describe('a connection that fills a lane', () => {
   });
 });
 
+it('a header block that is rejected as too large returns exactly its memory', async () => {
+  const { pool, client } = await connect();
+  const part = frame(T.Continuation, 0, 1, field('x-large', 'x'.repeat(16_000)));
+  await client.sync();
+  client.send(Buffer.concat([headers(1, block(), 0), ...Array.from({ length: 100 }, () => part)]));
+  await waitFor(() => expect(pool.evictor.holders).toBe(0), 2);
+  expect(pool.usedBytes).toBe(0);
+});
+
 describe('idle streaming calls', () => {
   async function open(path: string, count: number) {
     const clock = new ManualClock();

@@ -402,8 +402,9 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   }
 
   #addToBlock(block: HeaderBlock, part: Buffer): void {
-    block.add(part);
+    // First, because a block also counts the part that it rejects.
     this.memoryChanged(part.length);
+    block.add(part);
   }
 
   #onWindowUpdate(streamId: number, buf: Buffer, start: number, end: number): void {
