@@ -22,7 +22,9 @@ export class LargeWrites {
         return pool.floorBytes;
       },
       limitOf: () => pool.requests.limitBytes,
+      // Only the limit decides.
       sizeBytes: 0,
+      freeBytes: 0,
       overtakingBytes: 0,
       spareBytesOf: () => -Infinity,
       solePermitBytesMax: () => Infinity,

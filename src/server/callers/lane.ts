@@ -7,7 +7,6 @@
  * - In a shortage, a permit overtakes waiters only if it is small, or half their size. That cannot starve them.
  * - In a shortage, a connection that holds half of the limit waits, so that its slow uploads cannot hold up the others.
  */
-import { assert } from '#core/base/assert.ts';
 import { contextCanceled, etcdError } from '#core/base/etcd-error.ts';
 import type { Caller } from './caller.ts';
 
@@ -20,6 +19,7 @@ export type Claimant = Pick<Caller, 'cancelled' | 'connection' | 'onCancel'>;
 export interface LaneOwner {
   readonly sizeBytes: number;
   readonly floorBytes: number;
+  readonly freeBytes: number;
   readonly overtakingBytes: number;
   /** What the lane may add regardless of its limit. Negative in a shortage. */
   spareBytesOf(lane: Lane): number;
@@ -54,7 +54,6 @@ export class Permit {
 
   /** Never waits or fails: for memory that is already in use. */
   resize(bytes: number): void {
-    assert(bytes >= 0, 'a permit cannot be negative');
     const byBytes = bytes - this.#bytes;
     this.#bytes = bytes;
     if (byBytes !== 0) this.lane.changed(byBytes, this.#connection);
@@ -189,6 +188,7 @@ export class Lane {
       } else if (this.#fitsInTurn(bytes, connection)) {
         this.#overtakenBytes = 0;
       } else {
+        if (!this.#mayOvertake(1, undefined, bytes)) return;
         blockedBytes = bytes;
         continue;
       }
@@ -226,6 +226,11 @@ export class Lane {
     else this.#acquiredBytes.set(connection, bytes);
   }
 
+  /** Whether the next waiter has been overtaken so often that it could starve. */
+  get #isOverdue(): boolean {
+    return this.#overtakenBytes >= this.#pool.sizeBytes;
+  }
+
   #isGreedy(bytes: number, connection: unknown): boolean {
     if (bytes <= this.#pool.spareBytesOf(this)) return false;
     const ownBytes = this.bytesOf(connection);
@@ -235,13 +240,15 @@ export class Lane {
   /** One connection may have taken all the spare memory. The others still get their half of the limit. */
   #fitsInTurn(bytes: number, connection: unknown): boolean {
     if (this.fits(bytes)) return true;
+    // It now holds up clients that the spare memory could serve, so it may take whatever is free.
+    if (this.#isOverdue && this.#pool.spareBytesOf(this) > 0 && bytes <= this.#pool.freeBytes) return true;
     if (connection === this.#heaviest || bytes > this.#pool.overtakingBytes) return false;
     return this.#usedBytes - this.bytesOf(this.#heaviest) + bytes <= this.limitBytes / 2;
   }
 
   #mayOvertake(bytes: number, connection: unknown, aheadBytes: number): boolean {
     const pool = this.#pool;
-    if (this.#overtakenBytes >= pool.sizeBytes) return false;
+    if (this.#isOverdue) return false;
     if (bytes <= pool.spareBytesOf(this)) return true;
     return 2 * bytes <= aheadBytes && bytes <= pool.overtakingBytes && !this.#isGreedy(bytes, connection);
   }

@@ -55,8 +55,6 @@ const UNREAD_SHARE = 1 / 64;
 const UNREAD_BYTES_MIN = 32 * 1024;
 /** A client that has just read promptly may have this share of the pool unread, times the distance to PRESSURE_TO. */
 const PROMPT_UNREAD_SHARE = 1 / 16;
-/** The share of the pool for write buffers in a shortage. */
-export const WRITE_BUFFERS_SHARE = 1 / 8;
 const TURNOVER_BYTES = MIB;
 
 interface LaneRule {
@@ -90,6 +88,8 @@ export class MemoryPool implements LaneOwner {
   readonly lanes: readonly Lane[] = [...this.#rules.keys()];
   /** The part of `standing` that connections take for large writes to their sockets. */
   readonly writeBuffers: Permit = this.standing.charge();
+  /** Further write buffers, taken from the spare memory. */
+  readonly spareWriteBuffers: Permit = this.standing.charge();
   /** The part of `standing` that TLS keeps for each connection. Like writeBuffers, it is outside V8's heap. */
   readonly tlsBuffers: Permit = this.standing.charge();
   readonly refusals: Refusals;
@@ -316,9 +316,9 @@ export class MemoryPool implements LaneOwner {
   #standingLimit(shareBytes: number): number {
     const leastBytes = this.#sizeBytes * STANDING_SHARE_MIN * (1 + this.#lentShare);
     // TLS cannot return the write buffers that it took from the spare memory, so they must not displace connections.
-    const surplusBytes = Math.max(0, this.writeBuffers.bytes - this.#sizeBytes * WRITE_BUFFERS_SHARE);
+    const surplusBytes = this.spareWriteBuffers.bytes;
     const bytes = Math.max(this.floorBytes + shareBytes, leastBytes) + surplusBytes * this.#lentShare;
-    return Math.min(bytes, this.#objectBytesMax + this.writeBuffers.bytes + this.tlsBuffers.bytes);
+    return Math.min(bytes, this.#objectBytesMax + this.writeBuffers.bytes + surplusBytes + this.tlsBuffers.bytes);
   }
 
   /** The largest response, once `returnedBytes` are free too. */

@@ -8,7 +8,8 @@
  */
 
 import type { Clock } from '#core/ports/clock.ts';
-import { type MemoryPool, WRITE_BUFFERS_SHARE } from '#server/callers/memory-pool.ts';
+import type { Permit } from '#server/callers/lane.ts';
+import type { MemoryPool } from '#server/callers/memory-pool.ts';
 
 export const SMALL_WRITE_CHUNK_BYTES = 16 * 1024;
 /** A TLS connection cannot return its grant, so it gets none for less output than this. */
@@ -36,6 +37,11 @@ const PARTIAL_GRANT: Grant = { bytes: 128 * 1024, writeChunkBytes: 48 * 1024 };
 const FULL_GRANT: Grant = { bytes: 1024 * 1024, writeChunkBytes: WRITE_CHUNK_BYTES };
 /** From the spare memory, once the full grants are taken. It allows no large chunks, so it needs half as much. */
 const SPARE_GRANT: Grant = { bytes: 512 * 1024, writeChunkBytes: WRITE_CHUNK_BYTES };
+/**
+ * The share of the pool for grants in a shortage. Any connection gets a full grant from its first half, and a partial one from
+ * the next quarter. Only one with much output gets a full grant beyond the first half.
+ */
+const GRANTS_SHARE = 1 / 8;
 
 export class SocketCapacity {
   readonly #clock: Clock;
@@ -43,6 +49,8 @@ export class SocketCapacity {
   readonly #pool: MemoryPool;
   readonly #largeBytes: number;
   #grant = NO_GRANT;
+  /** The permit that counts #grant. */
+  #source: Permit | undefined;
   #bytes = 0;
   #writtenBytes = 0;
   /** Bytes written in full chunks since the last delay. */
@@ -76,21 +84,30 @@ export class SocketCapacity {
     if (this.#grant === FULL_GRANT || waitingBytes < SMALL_WRITE_CHUNK_BYTES) return false;
     const outputBytes = this.#writtenBytes + waitingBytes;
     if (this.#isTls && outputBytes < TLS_GRANT_BYTES_MIN) return false;
-    const { sizeBytes, spareBytes, writeBuffers } = this.#pool;
-    // Part of the share is kept for connections with much output.
-    const shareBytes = sizeBytes * WRITE_BUFFERS_SHARE;
-    if (this.#take(FULL_GRANT, outputBytes >= PROVEN_BYTES ? shareBytes : shareBytes / 2)) return true;
-    if (waitingBytes >= WRITE_CHUNK_BYTES && this.#take(SPARE_GRANT, writeBuffers.bytes + spareBytes)) return true;
-    return this.#take(PARTIAL_GRANT, (shareBytes * 3) / 4);
+    const isProven = outputBytes >= PROVEN_BYTES;
+    return (
+      this.#takeShared(FULL_GRANT, isProven ? 1 : 1 / 2) ||
+      (waitingBytes >= WRITE_CHUNK_BYTES && this.#takeSpare(isProven ? FULL_GRANT : SPARE_GRANT)) ||
+      this.#takeShared(PARTIAL_GRANT, 3 / 4)
+    );
   }
 
-  /** Changes to a larger `grant` if all grants then stay within `totalBytesMax`. */
-  #take(grant: Grant, totalBytesMax: number): boolean {
-    const { standing, writeBuffers } = this.#pool;
-    const grantedBytes = writeBuffers.bytes - this.#grant.bytes + grant.bytes;
-    if (grant.bytes <= this.#grant.bytes || grantedBytes > totalBytesMax || standing.isFull) return false;
-    this.#grant = grant;
-    writeBuffers.resize(grantedBytes);
+  /** Changes to `grant` if all grants of GRANTS_SHARE then stay within this part of it. */
+  #takeShared(grant: Grant, part: number): boolean {
+    const { sizeBytes, writeBuffers } = this.#pool;
+    const othersBytes = writeBuffers.bytes - (this.#source === writeBuffers ? this.#grant.bytes : 0);
+    return othersBytes + grant.bytes <= sizeBytes * GRANTS_SHARE * part && this.#take(grant, writeBuffers);
+  }
+
+  #takeSpare(grant: Grant): boolean {
+    return grant.bytes <= this.#pool.spareBytes && this.#take(grant, this.#pool.spareWriteBuffers);
+  }
+
+  #take(grant: Grant, source: Permit): boolean {
+    if (grant.bytes <= this.#grant.bytes || this.#pool.standing.isFull) return false;
+    this.close();
+    [this.#grant, this.#source] = [grant, source];
+    source.resize(source.bytes + grant.bytes);
     return true;
   }
 
@@ -100,8 +117,8 @@ export class SocketCapacity {
   }
 
   close(): void {
-    const { writeBuffers } = this.#pool;
-    if (this.#grant !== NO_GRANT) writeBuffers.resize(writeBuffers.bytes - this.#grant.bytes);
+    this.#source?.resize(this.#source.bytes - this.#grant.bytes);
+    this.#source = undefined;
     this.#grant = NO_GRANT;
   }
 

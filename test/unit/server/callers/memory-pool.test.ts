@@ -63,7 +63,7 @@ test('under pressure, only a permit of 128 KiB overtakes the waiters of other co
 test('overlapping smaller permits do not starve a large one', () => {
   const { clock, pool, granted, wait } = rig();
   let held: Permit | undefined = pool.longReads.charge(4 * MIB);
-  wait(pool.longReads, 60, 'large');
+  wait(pool.longReads, 68, 'large');
   let passed = 0;
   for (; held !== undefined && passed < 1000; passed++) {
     const next = pool.longReads.tryAcquire(4 * MIB, 'small');
@@ -72,6 +72,15 @@ test('overlapping smaller permits do not starve a large one', () => {
     clock.advance(0);
   }
   expect([granted, passed]).toEqual([['large'], 21]);
+});
+
+test('a large permit that a slow holder keeps waiting does not stop the smaller ones for good', () => {
+  const { clock, pool, granted, wait } = rig();
+  pool.longReads.charge(4 * MIB);
+  wait(pool.longReads, 50, 'large');
+  for (let i = 0; i < 20; i++) pool.longReads.tryAcquire(4 * MIB, 'small')?.release();
+  clock.advance(0);
+  expect(granted).toEqual(['large']);
 });
 
 test.each(['requests', 'reads', 'longReads', 'events'] as const)(

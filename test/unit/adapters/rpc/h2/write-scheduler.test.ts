@@ -107,7 +107,7 @@ describe('SocketCapacity', () => {
       capacity.idle();
       expect(capacity.writeChunkBytes).toBe(WRITE_CHUNK_BYTES);
     }
-    expect(pool.standing.limitBytes - pool.standing.usedBytes).toBe(limitBytes - pool.sizeBytes / 8);
+    expect(pool.standing.limitBytes - pool.standing.usedBytes).toBe(limitBytes - pool.sizeBytes / 16);
   });
 
   it('exchanges a partial grant for a full one once it has much output', () => {
