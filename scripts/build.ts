@@ -20,6 +20,7 @@ import { createHash } from 'node:crypto';
 import { basename, dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { build, type BuildOptions } from 'esbuild';
+import { REAL_TIMERS } from '#adapters/platform/real-timers.ts';
 import { licencesOf, packageDirs } from './build/licences.ts';
 import { launcherScript } from './build/launcher.ts';
 import { builtInModules, latePackages, packageGroups } from './build/plugins.ts';
@@ -87,7 +88,9 @@ const program = await writePart('program', 'js', {
   plugins: [embeddedUiAssets, builtInModules, latePackages(root)],
   define: { 'import.meta.url': 'quorateUrl', PART_FILES: JSON.stringify(partFiles) },
   // The form in which src/entry/load-program.ts calls it.
-  banner: { js: '(async function(require,quorateUrl,quorateProgram){const quorateParts={};' },
+  banner: {
+    js: `(async function(require,quorateUrl,quorateProgram,quorateTimers){const quorateParts={},{${Object.keys(REAL_TIMERS).join()}}=quorateTimers;`,
+  },
   footer: { js: '})' },
 });
 const assignments = Object.entries(nodeEnvironment).map(([variable, value]) => `${variable}=${value}`);

@@ -26,6 +26,9 @@ const LATE_PACKAGES = {
 /** Files that every start loads import functions from these packages, so loading is deferred to the first call. */
 const CALLED_LATE: ReadonlySet<string> = new Set(['yaml', 'bcryptjs']);
 
+/** Test runners also replace that module's functions (src/adapters/platform/real-timers.ts), except in worker scripts. */
+const REAL_TIMER_PROMISES = "typeof quorateTimerPromises === 'object' ? quorateTimerPromises : ";
+
 const IDENTIFIER = /^[A-Za-z_$][\w$]*$/;
 
 /** The scripts with the packages above: CommonJS modules whose exports are the packages, by name. */
@@ -102,7 +105,7 @@ export const builtInModules: Plugin = {
     }));
     bundler.onLoad({ filter: /.*/, namespace: 'built-in' }, async ({ path }) => ({
       contents: [
-        `const loaded = process.getBuiltinModule(${JSON.stringify(path)});`,
+        `const loaded = ${path === 'node:timers/promises' ? REAL_TIMER_PROMISES : ''}process.getBuiltinModule(${JSON.stringify(path)});`,
         'export default loaded;',
         constants(exportsOf((await import(path)) as object)),
       ].join('\n'),

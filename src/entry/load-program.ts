@@ -7,6 +7,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Script } from 'node:vm';
+import { REAL_TIMERS } from '#adapters/platform/real-timers.ts';
 import type { startServer } from '../public-api.ts';
 
 export interface Program {
@@ -24,7 +25,7 @@ export interface LoadedProgram {
   readonly keepCodeIfNew: () => void;
 }
 
-type Run = (require: NodeJS.Require, quorateUrl: string, quorateProgram: Program) => void;
+type Run = (require: NodeJS.Require, quorateUrl: string, quorateProgram: Program, timers: typeof REAL_TIMERS) => void;
 
 /**
  * Loads `file` from the directory of `url`, the calling module. The names of the file and its cache change with its
@@ -38,7 +39,7 @@ export function loadProgram(url: string, file: string): LoadedProgram {
   // The bundle is ASCII. The cache stores the script's name, which must not depend on the folder of the build.
   const script = new Script(readFileSync(path, 'latin1'), { filename: file, ...(cachedData && { cachedData }) });
   const program = {} as Program;
-  (script.runInThisContext() as Run)(createRequire(path), url, program);
+  (script.runInThisContext() as Run)(createRequire(path), url, program, REAL_TIMERS);
   let isKept = cachedData !== undefined;
   const keepCodeIfNew = (): void => {
     if (!isKept) writeFileAtomic(cache, script.createCachedData());

@@ -12,6 +12,7 @@ import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { compileFunction } from 'node:vm';
+import { REAL_TIMERS } from './real-timers.ts';
 
 interface OpenPart {
   readonly path: string;
@@ -37,9 +38,17 @@ export function requirePart(name: string): unknown {
   if (!packageGroups.has(name)) {
     const { path, fd } = partNamed(name);
     const module = { exports: {} };
-    const parameters = ['exports', 'require', 'module', '__filename', '__dirname'];
+    const parameters = ['exports', 'require', 'module', '__filename', '__dirname', ...Object.keys(REAL_TIMERS)];
     const run = compileFunction(readPart(fd), parameters, { filename: path });
-    run.call(module.exports, module.exports, createRequire(path), module, path, dirname(path));
+    run.call(
+      module.exports,
+      module.exports,
+      createRequire(path),
+      module,
+      path,
+      dirname(path),
+      ...Object.values(REAL_TIMERS),
+    );
     packageGroups.set(name, module.exports);
   }
   return packageGroups.get(name);

@@ -147,6 +147,27 @@ describe.skipIf(lacks(BUILD))('the built package, imported by another program,',
     expect(before).toMatchObject({ resources: [], files: [] });
   });
 
+  test('starts, expires a lease and stops while the timers and clocks are fake', async () => {
+    const script = `
+      const { startServer } = require('quorate');
+      const { request } = require('node:http');
+      const { json } = require('node:stream/consumers');
+      require('node:test').mock.timers.enable();
+      globalThis.performance = { now: () => 0 };
+      startServer().then(async ({ endpoint, stop }) => {
+        const call = (path, body) => new Promise((resolve) =>
+          request(endpoint + '/v3/' + path, { method: 'POST' }, resolve).end(JSON.stringify(body))).then(json);
+        await call('lease/grant', { ID: 1, TTL: 1 });
+        await call('kv/put', { key: 'aw==', lease: 1 });
+        let range;
+        do range = await call('kv/range', { key: 'aw==' }); while (range.kvs);
+        await stop();
+        process.stdout.write(range.header.revision);
+      });
+    `;
+    expect((await run(process.execPath, ['-e', script], { cwd: REPO, timeout: 60_000 })).stdout).toBe('3');
+  });
+
   test.each(['threads', 'forks'])('the documented example runs in the %s of vitest', async (pool) => {
     // Below the repository, so that the packages are found.
     const dir = join(REPO, '.cache', `example-${process.pid}-${pool}`);
