@@ -22,6 +22,7 @@ import {
   nativeError,
 } from './native/native.ts';
 import type { NativeDbi, NativeEnv, NativeStat, NativeTxn } from './native/native.ts';
+import { checkMapping } from './native/mapping-check.ts';
 import { WriteInstructions } from './native/write-instructions.ts';
 import { FILE_MODE, READERS_MAX, checkOpen, openReadWrite, withPath } from './open-check.ts';
 import { freeRuns } from './page-audit.ts';
@@ -244,7 +245,9 @@ export class Environment {
       mapSize: fittingMapBytes(options.path, options.mapSizeBytes),
       permissionsMode: FILE_MODE,
     };
-    this.#env.open(native, ENV_NO_SUBDIR | (options.noSync ? ENV_NO_SYNC : 0), 0);
+    const flags = ENV_NO_SUBDIR | (options.noSync ? ENV_NO_SYNC : 0);
+    checkMapping(native, flags);
+    this.#env.open(native, flags, 0);
     try {
       this.#openTables();
     } catch (error) {

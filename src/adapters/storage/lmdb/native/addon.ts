@@ -14,6 +14,13 @@ interface Prepared {
   enableThreadSafeCalls(): void;
 }
 
+let loadedPath = '';
+
+/** The file that loadAddon() has loaded. */
+export function addonPath(): string {
+  return loadedPath;
+}
+
 export function loadAddon(): unknown {
   const addon = requireAddon() as Prepared;
   addon.getEnvsPointer();
@@ -29,7 +36,8 @@ function requireAddon(): unknown {
   const reasons: string[] = [];
   for (const file of files) {
     try {
-      return require(`@lmdb/lmdb-${system}/${file}`);
+      loadedPath = require.resolve(`@lmdb/lmdb-${system}/${file}`);
+      return require(loadedPath);
     } catch (error) {
       reasons.push(String(error).split('\n', 1)[0] ?? '');
     }
