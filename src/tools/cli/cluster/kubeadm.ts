@@ -109,7 +109,7 @@ function planLines(steps: readonly string[], changes: readonly string[] = []): s
 }
 
 function switched({ host }: NodeContext, command: 'adopt' | 'revert', result: Switched): Outcome {
-  const { name, image, state, saved, remaining = [], kubeadmConfig, hold } = result;
+  const { name, image, state, saved, etcdFiles = [], remaining = [], kubeadmConfig, hold } = result;
   if (state === 'planned') return { lines: planLines(result.steps, result.changes), json: result };
   const again = `\`quorate ${command} --apply\``;
   const kept = whatKubeadmInstalls(command, result);
@@ -123,6 +123,9 @@ function switched({ host }: NodeContext, command: 'adopt' | 'revert', result: Sw
     lines: [
       state === 'waiting' ? `${name} runs ${image}, and waits for a quorum.` : `${name} serves with ${image}.`,
       ...(saved === undefined ? [] : [`The earlier state is kept in ${saved}. It is not encrypted.`]),
+      ...etcdFiles.map(
+        (dir) => `etcd's files from before the conversion stay in ${dir} until you delete them. No command needs them.`,
+      ),
       ...holdLines(hold),
       next,
       ...sentence(patchAdvice(host.node)),

@@ -1,5 +1,5 @@
 /** `adopt` and `revert`: check the node and its cluster, plan the switch, and update kubeadm-config after the last node. */
-import { existsSync } from 'node:fs';
+import { existsSync, globSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '#core/base/thrown.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
@@ -38,6 +38,8 @@ export interface Switched {
   readonly steps: readonly string[];
   /** The folder with the snapshot and the former manifest. */
   readonly saved?: string | undefined;
+  /** The folders in which conversions have left etcd's files. */
+  readonly etcdFiles?: readonly string[] | undefined;
   /** The members that still run something else, or do not respond. */
   readonly remaining?: readonly string[] | undefined;
   /** `waiting`: for the remaining members. */
@@ -291,7 +293,12 @@ async function execute(member: NodeMember, plan: Plan, { isApplied }: SwitchRequ
     if (plan.command === 'revert' && switcher?.hasReturned === true) await tryToKeepTrial(member);
     throw error;
   }
-  return { ...result, ...recorded, hold, state: switcher?.state ?? 'unchanged', saved: switcher?.saved };
+  const etcdFiles = switcher && etcdFilesIn(member.installed.config.dataDir);
+  return { ...result, ...recorded, hold, etcdFiles, state: switcher?.state ?? 'unchanged', saved: switcher?.saved };
+}
+
+function etcdFilesIn(dataDir: string): string[] {
+  return globSync('etcd-original*', { cwd: dataDir }).map((name) => join(dataDir, name));
 }
 
 /** Resolves to `Switched.hold`. */

@@ -1,6 +1,6 @@
 /** Builds quorate's image on the node, imports it, and runs it once. */
 import { copyFileSync, lstatSync, readlinkSync, rmSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { messageOf } from '#core/base/thrown.ts';
 import { makeDirectory } from '../files.ts';
 import { Refusal } from '../steps.ts';
@@ -11,6 +11,9 @@ import { Images } from './images.ts';
 import type { NodeContext } from './member.ts';
 
 const TOOLS = ['etcdctl', 'etcdutl'];
+/** Backup jobs run `kubectl exec … -- sh -c`. */
+const SHELLS = ['/bin/sh', '/bin/bash'];
+const KEPT_PATHS = [...TOOLS.map((tool) => join(BIN, tool)), ...SHELLS];
 const LINKS_MAX = 8;
 
 export async function buildImage(
@@ -30,15 +33,17 @@ export async function buildImage(
   clear();
   try {
     makeDirectory(work, 0o700);
-    const found = new Set<string>();
+    const found = new Map<string, string>();
     for (const source of [manifest?.image, readAdoption(node).etcd?.image, name]) {
       makeDirectory(mountPoint, 0o700);
-      if (source === undefined || found.size === TOOLS.length || !images.mount(source, mountPoint)) continue;
-      for (const tool of TOOLS)
-        if (!found.has(tool) && copyOut(mountPoint, join(BIN, tool), join(work, tool))) found.add(tool);
+      if (source === undefined || found.size === KEPT_PATHS.length || !images.mount(source, mountPoint)) continue;
+      for (const path of KEPT_PATHS) {
+        const copy = join(work, basename(path));
+        if (!found.has(path) && copyOut(mountPoint, path, copy)) found.set(path, copy);
+      }
       images.unmount(mountPoint);
     }
-    const missing = TOOLS.filter((tool) => !found.has(tool));
+    const missing = TOOLS.filter((tool) => !found.has(join(BIN, tool)));
     const needed = manifest && programsOf(manifest).find((program) => missing.includes(program));
     if (needed !== undefined)
       throw new Refusal(
@@ -48,10 +53,7 @@ export async function buildImage(
       report.warn(
         `no image of this node's member has ${missing.join(' or ')}, so \`kubectl exec\` will find none in its pod`,
       );
-    images.import(
-      await writeImageFile(work, { name, programDir, tools: [...found].map((tool) => join(work, tool)) }),
-      name,
-    );
+    images.import(await writeImageFile(work, { name, programDir, tools: found }), name);
   } finally {
     clear();
   }

@@ -25,8 +25,8 @@ export interface ImageContent {
   readonly name: string;
   /** The archive's lib/, with Node and the bundle. */
   readonly programDir: string;
-  /** Further executables. */
-  readonly tools: readonly string[];
+  /** Further executables, by their path in the image. */
+  readonly tools: ReadonlyMap<string, string>;
 }
 
 /** Works in the folder `work`, and resolves to the path of the file there. */
@@ -61,23 +61,25 @@ function linkRoot(root: string, { programDir, tools }: ImageContent): string[] {
   };
   const node = join(programDir, 'node');
   for (const name of fs.readdirSync(programDir)) if (name !== 'node') link(join(programDir, name), join(LIB, name));
-  for (const file of [node, ...tools]) link(file, join(BIN, basename(file)));
+  link(node, join(BIN, 'node'));
+  for (const [path, file] of tools) link(file, path);
   const addons = fs.globSync('**/*.node', { cwd: programDir }).map((name) => join(programDir, name));
-  const libraries = librariesOf([node, ...addons]);
+  const libraries = librariesOf([node, ...addons, ...tools.values()]);
   for (const path of libraries) link(path, path);
 
   // The bundle's first line has the variables and Node's options. It needs `env -S`, which a node may lack.
   const words = fs.readFileSync(join(programDir, BUNDLE), 'utf8').split('\n', 1)[0]?.split(' ') ?? [];
   const command = JSON.stringify([...words.slice(words.indexOf('node')), join(LIB, BUNDLE)]);
-  const launcher = `#!${BIN}/node --disable-sigusr1\nprocess.execve(process.execPath, [...${command}, ...process.argv.slice(2)], process.env);\n`;
-  for (const name of ['etcd', 'quorate']) writeFile(join(root, BIN, name), launcher, EXECUTABLE);
+  const launcher = (name: string): string =>
+    `#!${BIN}/node --disable-sigusr1\nprocess.execve(process.execPath, [...${command}, ...process.argv.slice(2)], { ...process.env, QUORATE_RUN_AS: '${name}' });\n`;
+  for (const name of ['etcd', 'quorate']) writeFile(join(root, BIN, name), launcher(name), EXECUTABLE);
   writeFile(join(root, LIB, 'self-test.cjs'), SELF_TEST, PUBLIC);
   writeFile(join(root, 'etc/passwd'), 'root:x:0:0:root:/:/sbin/nologin\n', PUBLIC);
   writeFile(join(root, 'etc/group'), 'root:x:0:\n', PUBLIC);
   writeFile(join(root, 'etc/nsswitch.conf'), 'hosts: files dns\n', PUBLIC);
   makeDirectory(join(root, 'tmp'), 0o1777);
   const libraryDirs = [...new Set(libraries.map(dirname))].join(':');
-  return [`PATH=${BIN}`, `LD_LIBRARY_PATH=${libraryDirs}`, ...words.filter((word) => /^\w+=/.test(word))];
+  return [`PATH=${BIN}:/bin`, `LD_LIBRARY_PATH=${libraryDirs}`, ...words.filter((word) => /^\w+=/.test(word))];
 }
 
 /** The dynamic loader of this process, and what it would load for these files. */

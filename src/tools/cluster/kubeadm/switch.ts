@@ -25,6 +25,8 @@ import { awaitApi, whyApiNotReady } from './control-plane.ts';
 import type { NodeContext, NodeMember } from './member.ts';
 
 const PROGRESS_STEP = 10;
+const SOLE_NODE_DELAY =
+  'The restart can take about 3 minutes: the kubelet waits for its API server, which is down without this member.';
 
 export class Switcher {
   readonly #member: NodeMember;
@@ -145,6 +147,7 @@ export class Switcher {
       const { self } = await this.#member.observe();
       if (self?.state !== undefined && !runsQuorate(self)) return;
     }
+    if (this.#switch.isSole) this.#context.report.note(SOLE_NODE_DELAY);
     this.#record({ hasStopped: true });
     await host.pause(installed.config.dataDir);
     const { saved } = this.#switch;
