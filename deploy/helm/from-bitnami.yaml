@@ -2,7 +2,9 @@
 # Compare each value with `kubectl get statefulset/shop-etcd -o yaml`. For a release without a parent, omit the key `etcd`.
 etcd:
   enabled: true
-  image: { repository: registry.example/quorate }
+  # The empty tag replaces the parent's, which is etcd's.
+  image: { repository: registry.example/quorate, tag: '' }
+  strictSelectors: true
 
   # The volumes hold the members' names and URLs, so these must not change.
   fullnameOverride: shop-etcd

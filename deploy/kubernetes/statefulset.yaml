@@ -85,6 +85,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: quorate
+        quorate/store: quorate
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: quorate-tmp
         prometheus.io/port: '2381'

@@ -64,6 +64,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: quorate-small
+        quorate/store: quorate-small
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: quorate-tmp
         prometheus.io/port: '2381'

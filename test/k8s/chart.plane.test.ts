@@ -83,6 +83,21 @@ describe.skipIf(
     await expect(upgrade('two.fullnameOverride=shop-three')).rejects.toThrow('rename shop-two to shop-three');
   });
 
+  test("needs strictSelectors beside another store's pod, and refuses it while a member lacks the label", async () => {
+    const upgrade = (isStrict: boolean): Promise<string> =>
+      helm('upgrade', '--install', 'etcd', CHART, `--set=members=1,strictSelectors=${isStrict}`);
+    await expect.poll(() => kubectl('get', 'serviceaccount/default'), POLL).toContain('default');
+    await kubectl('run', 'gateway-etcd-0', '--image=etcd', '--labels=app.kubernetes.io/name=etcd');
+    await expect(upgrade(false)).rejects.toThrow('Pod gateway-etcd-0 also has the label');
+    await upgrade(true);
+    await expect.poll(() => kubectl('get', 'pods', '-l=quorate/store=etcd', '-o=name'), POLL).toBe('pod/etcd-0\n');
+    await upgrade(true);
+    await kubectl('label', 'pod/etcd-0', 'quorate/store-');
+    await expect(upgrade(true)).rejects.toThrow('would lose pod etcd-0');
+    await upgrade(false);
+    await helm('install', 'beside', CHART);
+  });
+
   test('without a volume, helm rollback replaces a pod that an upgrade left unschedulable', async () => {
     const pod = (): Promise<string> => kubectl('get', 'pod/small-0', '-o=jsonpath={.status.phase}{.spec.nodeSelector}');
     await helm('install', 'small', CHART, WITHOUT_VOLUME);

@@ -126,7 +126,7 @@ describe.skipIf(lacks(KIND, program('helm'), etcdSince('3.6')))('a takeover', { 
     });
 
     test('leaves etcd running if the values are invalid', async () => {
-      await expect(follow('take-over', { replicaCount: members })).rejects.toThrow(/replicaCount.* not allowed/);
+      await expect(follow('take-over', { replicaCount: 5 })).rejects.toThrow('replicaCount has no effect');
       expect(await app.kubectl('get', 'statefulset/shop-etcd', '-o=jsonpath={.status.replicas}')).toBe(String(members));
     });
 

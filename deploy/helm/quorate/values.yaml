@@ -4,8 +4,13 @@
 #   3. nameOverride, or the release's name.
 # In cases 1 and 2, the chart also sets Helm's standard labels, and applies global.imageRegistry, global.imagePullSecrets,
 # global.defaultStorageClass and global.storageClass. `enabled` is for a parent's condition, and must have no default here.
+# With `enabled`, the chart also ignores unknown values, which may be the parent's.
 fullnameOverride: ''
 nameOverride: ''
+
+# Set it for every new release. The Services, policies and budget then select only this store's pods, and not another
+# chart's with the same app.kubernetes.io/name. A release from chart 0.6.0 or earlier must first finish one upgrade without it.
+strictSelectors: false
 
 # 1, 3 or 5. Three members tolerate one failure, and five tolerate two. An upgrade cannot change the count.
 members: 3
@@ -130,7 +135,7 @@ resources:
   requests: { cpu: 500m, memory: 512Mi }
   limits: { memory: 2Gi }
 
-# For every object and pod. No label can replace app.kubernetes.io/name, which selects the members.
+# For every object and pod. No label can replace app.kubernetes.io/name or quorate/store, which select the members.
 commonLabels: {}
 podLabels: {}
 serviceAccountAnnotations: {}

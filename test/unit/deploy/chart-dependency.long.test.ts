@@ -81,11 +81,14 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
       cpSync(join(released, 'values.yaml'), join(reused, 'values.yaml'));
     }, 300_000);
 
-    /** A StatefulSet is compared in full. */
+    /** A StatefulSet is compared in full, but for the label that its pods have gained. */
     const identities = (chart: string, values: object): unknown[] =>
-      render(chart, values, '--skip-tests').map((each) =>
-        each.kind === 'StatefulSet' ? each : [each.kind, each.metadata.name, each.metadata.labels, each.spec?.selector],
-      );
+      render(chart, values, '--skip-tests').map((each) => {
+        if (each.kind === 'StatefulSet') delete each.spec?.template?.metadata.labels?.['quorate/store'];
+        return each.kind === 'StatefulSet'
+          ? each
+          : [each.kind, each.metadata.name, each.metadata.labels, each.spec?.selector];
+      });
 
     test.each([
       {},
@@ -139,6 +142,31 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
     expect(pods).toHaveLength(5);
     expect(pods.filter(({ metadata }) => metadata.labels?.[NAME] === 'shop-etcd')).toEqual([podOf(own)]);
     expect(podOf(own).metadata.labels).toHaveProperty('tier', 'b');
+  });
+
+  test("narrows every selector with strictSelectors, but the StatefulSet's immutable one", () => {
+    const resources = below({
+      strictSelectors: true,
+      networkPolicy: { enabled: true },
+      monitoring: { serviceMonitor: true },
+    });
+    const matchLabels = { ...MEMBERS.matchLabels, 'quorate/store': 'shop-etcd' };
+    expect(podOf(below({})).metadata.labels).toMatchObject(matchLabels);
+    const services = resources.filter(({ kind, metadata }) => kind === 'Service' && metadata.name !== 'shop');
+    expect(services.map(({ spec }) => spec?.selector)).toEqual([matchLabels, matchLabels, matchLabels]);
+    expect(find(resources, 'PodDisruptionBudget')?.spec?.selector).toEqual({ matchLabels });
+    expect(find(resources, 'NetworkPolicy')).toHaveProperty('spec.podSelector', { matchLabels });
+    expect(find(resources, 'StatefulSet')?.spec?.selector).toEqual(MEMBERS);
+  });
+
+  test.each([
+    { prefix: '/app', replicaCount: 3 },
+    { image: { registry: 'docker.io' }, service: { peerPort: 2380 }, persistence: { accessMode: 'ReadWriteOnce' } },
+    { auth: { rbac: { create: false }, tls: { enabled: false } } },
+    { containerSecurityContext: { enabled: false } },
+  ])("ignores a parent's %j, and refuses it without a parent", (values) => {
+    expect(below(values)).toEqual(below({}));
+    expect(() => render(CHART, values)).toThrow('schema');
   });
 
   test('applies global values, and those for the Service, the placement and the user', () => {
@@ -215,7 +243,13 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
 
   test.each([
     [{ auth: { rbac: { create: true } } }, /rbac/],
-    [{ podSecurityContext: { enabled: false } }, /podSecurityContext.enabled/],
+    [{ auth: { rbac: { rootPassword: 'a' } } }, /rbac has no effect/],
+    [{ auth: { secretname: 'a' } }, /secretname/],
+    [{ auth: { client: { secureTransport: true } } }, /set tls.secretName/],
+    [{ auth: { peer: { enableAuthentication: true } }, tls: { peer: { mode: 'auto' } } }, /set tls.peer.mode=mutual/],
+    [{ extraEnvVars: [{ name: 'ETCD_CERT_FILE', value: 'a' }] }, /ETCD_CERT_FILE/],
+    [{ disasterRecovery: { enabled: true } }, /set backup.url/],
+    [{ replicaCount: 1 }, /set members/],
     [{ persistence: { dataDir: '/bitnami/etcd/data' } }, /dataDir/],
     [{ persistence: { dataDir: '..' } }, /dataDir/],
     [{ fullnameOverride: 'a'.repeat(53) }, /52 characters/],

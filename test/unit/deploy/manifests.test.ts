@@ -145,7 +145,8 @@ describe('the StatefulSet', () => {
   });
 
   test('selects its own pods, as do the services, the anti-affinity rule and the disruption budget', () => {
-    const { labels } = template.metadata;
+    // The pods of an earlier manifest lack that label.
+    const { 'quorate/store': _store, ...labels } = template.metadata.labels;
     expect(set.spec.selector.matchLabels).toEqual(labels);
     for (const service of services) expect(service.spec.selector).toEqual(labels);
     const [rule] = template.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution;
@@ -222,7 +223,7 @@ interface ExternalEtcd {
 test('the example without a volume restores from the backup that it writes', () => {
   const resources = documents('deploy/kubernetes/without-volume.yaml') as Resource[];
   const { spec } = resources.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
-  const { labels } = spec.template.metadata;
+  const { 'quorate/store': _store, ...labels } = spec.template.metadata.labels;
   const service = resources.find(({ kind }) => kind === 'Service') as Service;
   expect(spec).toMatchObject({
     replicas: 1,

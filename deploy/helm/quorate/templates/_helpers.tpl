@@ -36,7 +36,7 @@ known to be new. Under `helm template`, even the lookup of a list returns nothin
 
 {{/* A member's affinity and topology spread. */}}
 {{- define "quorate.placement" -}}
-{{- $members := dict "labelSelector" (dict "matchLabels" (include "quorate.selector" . | fromYaml)) }}
+{{- $members := dict "labelSelector" (dict "matchLabels" (include "quorate.members" . | fromYaml)) }}
 {{- $affinity := dict }}
 {{- $spread := .Values.topologySpreadConstraints }}
 {{- if and .Values.antiAffinity (gt (int .Values.members) 1) }}

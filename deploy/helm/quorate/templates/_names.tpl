@@ -24,9 +24,16 @@ values, so their releases keep their names, and thus their volumes, even where `
 {{ dir .Template.BasePath | splitList "/charts/" | rest | join "/" }}
 {{- end }}
 
-{{/* The full name is unique in the namespace. With the chart's name, a release called quorate would select other stores' pods. */}}
+{{/* The StatefulSet's selector, which is immutable. With the chart's name, a release called quorate would select other stores' pods. */}}
 {{- define "quorate.selector" -}}
 { app.kubernetes.io/name: {{ include "quorate.name" . }} }
+{{- end }}
+
+{{/* Every other selector. Bitnami's pods all have the name etcd, and the pods of charts up to 0.6.0 lack the second label. */}}
+{{- define "quorate.members" -}}
+{{- if .Values.strictSelectors }}{ app.kubernetes.io/name: {{ include "quorate.name" . }}, quorate/store: {{ include "quorate.name" . }} }
+{{- else }}{{ include "quorate.selector" . }}
+{{- end }}
 {{- end }}
 
 {{- define "quorate.labels" -}}

@@ -84,10 +84,10 @@
 {{- if not .Values.arbitraryUser }}
 {{- $defaults = merge $defaults (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) }}
 {{- end }}
-{{- include "quorate.overlay" (list $defaults .Values.podSecurityContext) }}
+{{- include "quorate.overlay" (list $defaults (omit (.Values.podSecurityContext | default dict) "enabled")) }}
 {{- end }}
 
 {{- define "quorate.containerSecurityContext" -}}
 {{- $defaults := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
-{{- include "quorate.overlay" (list $defaults .Values.containerSecurityContext) }}
+{{- include "quorate.overlay" (list $defaults (omit (.Values.containerSecurityContext | default dict) "enabled")) }}
 {{- end }}

@@ -8,5 +8,5 @@ metadata:
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{ include "quorate.selector" . }}
+    matchLabels: {{ include "quorate.members" . }}
 {{- end }}

@@ -11,7 +11,7 @@ metadata:
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {{ include "quorate.selector" . }}
+  selector: {{ include "quorate.members" . }}
   ports:
     - { name: metrics, port: 2381 }
 ---

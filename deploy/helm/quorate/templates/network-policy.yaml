@@ -1,5 +1,5 @@
 {{- if or (.Values.networkPolicy).enabled (include "quorate.hasOpenPeerPort" .) }}
-{{- $members := include "quorate.selector" . -}}
+{{- $members := include "quorate.members" . -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

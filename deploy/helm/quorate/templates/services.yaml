@@ -10,7 +10,7 @@ spec:
   # Each pod needs a DNS name before it is ready, because members become ready only after they reach each other.
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {{ include "quorate.selector" . }}
+  selector: {{ include "quorate.members" . }}
   ports:
     - { name: peer, port: 2380 }
     - { name: client, port: 2379 }
@@ -29,6 +29,6 @@ spec:
   {{- if ne ((.Values.service).type | default "ClusterIP") "ClusterIP" }}
   type: {{ .Values.service.type }}
   {{- end }}
-  selector: {{ include "quorate.selector" . }}
+  selector: {{ include "quorate.members" . }}
   ports:
     - { name: client, port: {{ include "quorate.servicePort" . }}, targetPort: 2379{{ with (.Values.service).nodePort }}, nodePort: {{ . }}{{ end }} }

@@ -32,7 +32,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- merge (include "quorate.selector" . | fromYaml) (.Values.podLabels | default dict) (fromYaml $labels) | toYaml | nindent 8 }}
+        {{- merge (include "quorate.selector" . | fromYaml) (dict "quorate/store" $name) (.Values.podLabels | default dict) (fromYaml $labels) | toYaml | nindent 8 }}
       annotations:
         {{- $evictable := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "quorate-tmp" }}
         {{- merge (dict) .Values.podAnnotations $evictable (dict "prometheus.io/scrape" "true" "prometheus.io/port" "2381") | toYaml | nindent 8 }}
