@@ -1,7 +1,11 @@
-# A drop-in replacement for etcd's image: it has the same command lines and ports, and /usr/local/bin/etcd.
+# The default target takes etcd's flags and variables, runs without privileges, and has no shell:
 #
 #   docker build -t quorate .
 #   docker run -p 2379:2379 -v quorate-data:/var/lib/quorate quorate
+#
+# The target drop-in replaces etcd's or Bitnami's image in an existing file (docs/containers.md):
+#
+#   docker build --target drop-in -t quorate:drop-in .
 #
 # package-lock.json pins all package versions. To use a private registry or a proxy, pass npm's configuration and the
 # CA certificates as build secrets. Neither is left in the image:
@@ -10,7 +14,7 @@
 #
 # docs/kubernetes.md describes its use in Kubernetes.
 ARG NODE_IMAGE=node:24.23.0-bookworm-slim
-# The source of etcdctl and etcdutl in the kubeadm target. No other target pulls it.
+# The source of etcdctl and etcdutl in the targets kubeadm and drop-in. The default target does not pull it.
 ARG ETCD_IMAGE=gcr.io/etcd-development/etcd:v3.7.5
 
 FROM ${NODE_IMAGE} AS build
@@ -36,6 +40,8 @@ COPY --from=build --chown=65532:65532 /empty /var/lib/etcd
 ENV PATH=/usr/local/bin:/usr/bin
 # As in scripts/node-environment.json. They would make the shebang too long for gVisor.
 ENV MALLOC_ARENA_MAX=1 MALLOC_MMAP_THRESHOLD_=131072 MALLOC_TRIM_THRESHOLD_=262144 UV_THREADPOOL_SIZE=8
+# For src/entry/image.
+ENV QUORATE_IMAGE_TARGET=quorate
 USER 65532:65532
 # Data goes to <name>.etcd in this directory, unless --data-dir or ETCD_DATA_DIR is set. The image does not set that
 # variable, because it would conflict with a user's flag.
@@ -54,5 +60,19 @@ FROM ${ETCD_IMAGE} AS etcd
 FROM quorate AS kubeadm
 USER 0:0
 COPY --from=etcd /usr/local/bin/etcdctl /usr/local/bin/etcdutl /usr/local/bin/
+
+FROM build AS drop-in-files
+RUN node_modules/.bin/node scripts/docker/root-fs.ts /drop-in drop-in
+
+# As etcd's image: root, and no entry point, volume or health check. A stage cannot drop a volume that it inherits.
+FROM scratch AS drop-in
+COPY --from=drop-in-files /drop-in /
+COPY --from=etcd /usr/local/bin/etcdctl /usr/local/bin/etcdutl /usr/local/bin/
+ENV PATH=/usr/local/bin:/usr/bin
+ENV MALLOC_ARENA_MAX=1 MALLOC_MMAP_THRESHOLD_=131072 MALLOC_TRIM_THRESHOLD_=262144 UV_THREADPOOL_SIZE=8
+ENV QUORATE_IMAGE_TARGET=drop-in
+WORKDIR /var/lib/etcd
+EXPOSE 2379 2380
+CMD ["/usr/local/bin/etcd"]
 
 FROM quorate

@@ -196,6 +196,8 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   if (config.auth.rootPasswordFile !== undefined) await member.requireAuthentication(config.auth.rootPasswordFile);
   frontEnd.usage.start();
   listeners.openToClients(frontEnd.sinks);
+  // etcd's line, for which testcontainers waits.
+  logger.info('grpc service status changed', { service: '', status: 'SERVING' });
   logger.info('ready to serve client requests');
   // An abort after the last wait has ended the member's periodic work. No request has been read yet.
   scope.signal.throwIfAborted();

@@ -10,7 +10,7 @@ import { nameProcess } from '#adapters/platform/process-name.ts';
 import type { RunMark } from '#member/bootstrap/repair/run-mark.ts';
 import { runSubcommand } from '#tools/cli/run-subcommand.ts';
 import { isSubcommand } from '#tools/cli/subcommands.ts';
-import { parseCommandLine } from '#adapters/config/command-line.ts';
+import { type CommandLine, parseCommandLine } from '#adapters/config/command-line.ts';
 import { withoutProgram } from '#adapters/config/commands.ts';
 import type { ConfigWarning } from '#adapters/config/config-warning.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
@@ -64,10 +64,17 @@ if (isSubcommand(args)) {
 }
 const repairRestart = new RepairRestart();
 let configFile: ConfigFile | undefined;
-const command = parseCommandLine(args, process.env, readConfigFile, mayHaveWal);
+const command = await readCommand();
 if (command.kind === 'print') process.stdout.write(`${command.text}\n`);
 else if (command.kind === 'error') fail(command.line, command.exitCode);
 else await run({ ...command.config, isRepairRestart: repairRestart.hasRestarted }, command.warnings);
+
+async function readCommand(): Promise<CommandLine> {
+  const parse = (env: NodeJS.ProcessEnv): CommandLine => parseCommandLine(args, env, readConfigFile, mayHaveWal);
+  // Set by the Dockerfile.
+  const target = process.env['QUORATE_IMAGE_TARGET'];
+  return target ? (await import('./entry/image/start.ts')).commandInImage(target, args, parse) : parse(process.env);
+}
 
 function readConfigFile(path: string): Uint8Array {
   // By the time of a later start, this member has a WAL.

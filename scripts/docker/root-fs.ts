@@ -1,6 +1,6 @@
 /**
- * Assembles the image's file system: `node scripts/docker/root-fs.ts <directory>`. It runs in the Dockerfile's build
- * stage, after the bundle is built. It copies Node, the shared libraries of Node and LMDB, env (for the bundle's
+ * Assembles the image's file system: `node scripts/docker/root-fs.ts <directory> [drop-in]`. It runs in the Dockerfile's
+ * build stage, after the bundle is built. It copies Node, the shared libraries of Node and LMDB, env (for the bundle's
  * shebang), the bundle, the packages outside the bundle, and the licences of all these.
  */
 import { chmodSync, mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -9,6 +9,7 @@ import { loadAddon } from '#adapters/storage/lmdb/native/addon.ts';
 import nodeOptions from '../node-options.json' with { type: 'json' };
 import { addNode, copyFile, copyProgram, REPO } from '../release/program-files.ts';
 import { describePackages } from './debian-packages.ts';
+import { addDropInPaths, shellFiles } from './drop-in.ts';
 
 const ENV = '/usr/bin/env';
 /** gVisor, and Linux before 5.1, read no more of a script's first line. */
@@ -18,11 +19,12 @@ const ROOT_USER = 'root:x:0:0:root:/:/sbin/nologin';
 const PLAIN_USER_ID = 65532;
 const PLAIN_USER = `quorate:x:${PLAIN_USER_ID}:${PLAIN_USER_ID}:quorate:/var/lib/quorate:/sbin/nologin`;
 const target = process.argv[2];
-if (target === undefined) throw new Error('usage: root-fs.ts <directory>');
+if (target === undefined) throw new Error('usage: root-fs.ts <directory> [drop-in]');
 const rootFs: string = target;
+const isDropIn = process.argv[3] === 'drop-in';
 
 loadAddon();
-const systemFiles = [ENV, ...sharedLibraries()];
+const systemFiles = [...new Set([ENV, ...sharedLibraries(), ...(isDropIn ? shellFiles() : [])])];
 for (const path of systemFiles) copyFile(realpathSync(path), join(rootFs, path));
 const lib = join(rootFs, 'usr/local/lib/quorate');
 copyProgram(lib);
@@ -31,6 +33,7 @@ copyFile(join(REPO, 'LICENSE'), join(lib, 'LICENSE'));
 addNode(lib, join(rootFs, 'usr/local/bin/node'), { others: describePackages(systemFiles, rootFs) });
 for (const name of ['quorate', 'etcd']) symlinkSync('../lib/quorate/quorate.mjs', join(rootFs, 'usr/local/bin', name));
 writeSystemFiles();
+if (isDropIn) addDropInPaths(rootFs);
 
 /** Leaves out the variables of node-environment.json, which the Dockerfile sets. */
 function shortenShebang(script: string): void {

@@ -1,5 +1,6 @@
 /** Decides which releases of etcd may share a cluster with quorate. */
-import { fixedRelease, neededUpgrade, NESTED_TXN_RISK } from '../doctor/environment.ts';
+import { fixedRelease, neededUpgrade } from '#core/membership/etcd-releases.ts';
+import { NESTED_TXN_RISK } from '../doctor/environment.ts';
 import { briefly, Refusal, retry, type Context } from './steps.ts';
 import { labelOf, servingVoters, type ClusterApi, type ClusterView } from './view.ts';
 

@@ -1,13 +1,10 @@
 /** Checks that the members' versions and clocks fit together. */
 import { humanDuration } from '#core/base/human-duration.ts';
+import { fixedRelease, neededUpgrade } from '#core/membership/etcd-releases.ts';
 import { minorOf } from '#core/membership/versions.ts';
 import { isQuorate, known, metric, Missing, type ClusterFacts, type MemberFacts, type Observed } from './facts.ts';
 import { eachMember, note, ok, warning, type Finding, type Findings, ADD_METRICS } from './finding.ts';
 
-/** The oldest release that is tested beside quorate. kubeadm 1.30 installs it. */
-const OLDEST_PEER = '3.5.12';
-/** Earlier releases of each series apply some writes that quorate rejects (docs/migrate-from-etcd.md). */
-const FIXED_RELEASES = ['3.5.36', '3.6.14', '3.7.1'];
 export const NESTED_TXN_RISK =
   'a put in a nested txn during a NOSPACE alarm would make the members diverge; kube-apiserver sends none';
 const CLOCK_OFFSET_MS_MAX = 5000;
@@ -47,22 +44,6 @@ function versionOf({ scrape, state }: MemberFacts): Observed<string> {
   const release = scrape.metrics.get('quorate_build_info')?.[0]?.labels['version'];
   if (isQuorate(scrape)) return release === undefined ? EARLY_QUORATE : QUORATE + release;
   return state instanceof Missing ? state : state.version;
-}
-
-/** The oldest release that an etcd member of this version must have beside quorate; undefined if it has. */
-export function neededUpgrade(version: string, hasAuth: boolean): string | undefined {
-  return hasAuth ? fixedRelease(version) : isBelow(version, OLDEST_PEER) ? OLDEST_PEER : undefined;
-}
-
-/** The next release that applies every write as quorate does; undefined if this one does. */
-export function fixedRelease(version: string): string | undefined {
-  const fixed = FIXED_RELEASES.find((each) => minorOf(each) >= minorOf(version));
-  return fixed !== undefined && isBelow(version, fixed) ? fixed : undefined;
-}
-
-function isBelow(version: string, other: string): boolean {
-  const patchOf = (text: string): number => parseInt(text.split('.')[2] ?? '0', 10);
-  return (minorOf(version) - minorOf(other) || patchOf(version) - patchOf(other)) < 0;
 }
 
 export function checkClocks(facts: ClusterFacts): Findings {

@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { Authority, newKey } from '#tools/cluster/authority.ts';
-import { fixedRelease } from '#tools/doctor/environment.ts';
+import { fixedRelease } from '#core/membership/etcd-releases.ts';
 import { freePort } from '../../support/free-port.ts';
 import { ETCD, lacks, need, optional } from '../../support/needs.ts';
 import { etcdBinDir, etcdToolPath } from '../../support/real-etcd.ts';

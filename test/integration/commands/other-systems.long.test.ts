@@ -35,5 +35,6 @@ test('with an older glibc, the command names the requirement and the image in on
 
 test('the image sets the variables that its shebang omits', () => {
   const assignments = Object.entries(nodeEnvironment).map(([name, value]) => `${name}=${value}`);
-  expect(read('Dockerfile')).toContain(`\nENV ${assignments.join(' ')}\n`);
+  for (const stage of read('Dockerfile').split('FROM scratch').slice(1))
+    expect(stage).toContain(`\nENV ${assignments.join(' ')}\n`);
 });

@@ -1,0 +1,36 @@
+/** Where etcd's, Bitnami's and quorate's images keep their data when no setting names a directory. */
+import { resolve } from 'node:path';
+import type { ConfigWarning } from '#adapters/config/config-warning.ts';
+import type { ServerConfig } from '#adapters/config/server-config.ts';
+import type { Container } from './container.ts';
+
+export const BITNAMI_DATA_DIR = '/bitnami/etcd/data';
+/** Those of etcd's image, of its older releases, and of quorate's default image. */
+const WORKING_DIRS = ['/var/lib/etcd', '/', '/var/lib/quorate'];
+
+function defaultPaths(name: string, { workingDir }: Container): string[] {
+  return [BITNAMI_DATA_DIR, ...new Set([workingDir, ...WORKING_DIRS].map((dir) => resolve(dir, `${name}.etcd`)))];
+}
+
+/** The default path that has data, or else one on a volume. Throws if several have data. */
+export function findDataDir(name: string, container: Container): string | undefined {
+  const paths = defaultPaths(name, container);
+  const used = paths.filter((path) => container.hasData(path));
+  if (used.length > 1)
+    throw new Error(`there is data in ${used.join(' and in ')}: set ETCD_DATA_DIR to the one to serve`);
+  const volumes = container.mountPoints();
+  return used[0] ?? paths.find((path) => volumes.some((volume) => `${path}/`.startsWith(`${volume}/`)));
+}
+
+/** The default paths with data, if the member's own directory has none. */
+export function overlookedData({ name, dataDir }: ServerConfig, container: Container): string[] {
+  if (container.hasData(resolve(container.workingDir, dataDir))) return [];
+  return defaultPaths(name, container).filter((path) => container.hasData(path));
+}
+
+export function overlookedDataWarnings(config: ServerConfig, container: Container): ConfigWarning[] {
+  return overlookedData(config, container).map((path) => ({
+    message: 'creating a new store, although another directory has data',
+    fields: { 'data-dir': config.dataDir, other: path, hint: `to serve that data, set ETCD_DATA_DIR=${path}` },
+  }));
+}
