@@ -37,6 +37,7 @@ const WORKERS = [
   'adapters/workers/storage-worker.ts',
   'adapters/workers/archive-worker.ts',
   'adapters/workers/verify-worker.ts',
+  'adapters/workers/copy-worker.ts',
   'adapters/workers/folder-worker.ts',
 ];
 

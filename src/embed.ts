@@ -12,6 +12,7 @@ import { findInitialCluster } from '#member/bootstrap/initial-members.ts';
 import { clientLimits } from '#member/frontend/client-limits.ts';
 import { FrontEnd } from '#member/frontend/front-end.ts';
 import { importHere, importInThread } from '#member/migrate/import-database.ts';
+import { copyInThread } from '#adapters/workers/copy-thread.ts';
 import { openReaderThreads } from '#adapters/workers/reader-threads.ts';
 import { openStorageThread } from '#adapters/workers/storage-thread.ts';
 import { threadVerifier, verifyFileInThread } from '#adapters/workers/verify-thread.ts';
@@ -360,7 +361,7 @@ function nodePlatform({ unsafeNoFsync }: ServerConfig, memory: MemoryPlan): Plat
     files,
     flockHolder,
     takeOuterLock,
-    openBackend: (path, noSync) => openDatabase({ path, noSync, availableMemoryBytes, time }),
+    openBackend: (path, noSync) => openDatabase({ path, noSync, availableMemoryBytes, time, copy: copyInThread }),
     warmIndex: (path, signal) => warmIndex(path, availableMemoryBytes(), signal),
     openReaders: openReaderThreads,
     openStorageWorker: openStorageThread,

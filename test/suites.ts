@@ -32,6 +32,7 @@ const EXTENDED = [
   'integration/kubeadm/one-node',
   'integration/releases/format-upgrade',
   'integration/releases/upgrade',
+  'integration/storage/defragment',
   'integration/storage/full-volume',
   'integration/storage/scrub-growth',
   'k8s/apiserver/model',

@@ -25,6 +25,7 @@ import type { PeerCalls, PeerTransport } from './peers/peer-transport.ts';
 import type { Proposals } from './raft/proposals.ts';
 import type { RaftNode } from './raft/raft-node.ts';
 import type { RequestIds } from './raft/request-ids.ts';
+import type { RangeGate } from './state/range-gate.ts';
 import type { Readers } from './state/readers.ts';
 import type { StorageWorker } from './state/storage-worker.ts';
 import type { VolumeGuard } from './state/volume-guard.ts';
@@ -79,6 +80,7 @@ export interface CoreDeps {
   readonly volumes: VolumeGuard | undefined;
   /** undefined: all ranges are read on the main thread. */
   readonly readers?: Readers | undefined;
+  readonly rangeGate?: RangeGate | undefined;
   /** undefined: the main thread does all storage work. */
   readonly storage?: StorageWorker | undefined;
 }

@@ -30,7 +30,10 @@ const LARGE_WRITE_SHARE = 1 / 16;
 /** What remains is the working memory. With less than this, a member cannot pass on requests of the usual size. */
 const WORKING_BYTES_MIN = 40 * MIB;
 
-/** A row is in the active layer or the frozen one, and a commit copies the latter into instructions and into pages. */
+/**
+ * A row is in the active layer or the frozen one, and a commit copies the latter into instructions and into pages.
+ * A defragmentation suspends commits, and uses their share for its batches.
+ */
 const WRITE_BUFFER_COPIES = 4;
 
 export const CONSUMERS = [

@@ -42,7 +42,8 @@ function poll(dir: string, volume: Polled): void {
   setTimeout(refresh, POLL_MS).unref();
 }
 
-function spaceNow(dir: string): VolumeSpace | undefined {
+/** Blocks until the volume responds. */
+export function spaceNow(dir: string): VolumeSpace | undefined {
   try {
     const space = spaceOf(statfsSync(dir));
     return space && { ...space, device: statSync(dir).dev };

@@ -44,6 +44,7 @@ export class WorkerClient<Api extends WorkerApi> {
   readonly #pending = new Map<number, PendingCall<Api>>();
   #nextId = 1;
   #isReady = false;
+  readonly #started = Promise.withResolvers<void>();
   /** Set once the thread is ending. Pending and later calls reject with it. */
   #endReason: Error | undefined;
 
@@ -57,6 +58,7 @@ export class WorkerClient<Api extends WorkerApi> {
     this.#worker.on('exit', () => {
       this.#rejectAll(this.#end());
       onExit?.(this.#end());
+      this.#started.resolve();
     });
     this.#worker.unref();
   }
@@ -64,6 +66,11 @@ export class WorkerClient<Api extends WorkerApi> {
   /** The thread has loaded its code. Earlier calls wait for that. */
   get isReady(): boolean {
     return this.#isReady;
+  }
+
+  /** Resolves once the thread is ready, or has exited. */
+  get started(): Promise<void> {
+    return this.#started.promise;
   }
 
   get pendingCalls(): number {
@@ -109,8 +116,10 @@ export class WorkerClient<Api extends WorkerApi> {
   }
 
   #receive(message: FromWorker<Api>): void {
-    if (message === READY) this.#isReady = true;
-    else if ('progress' in message) this.#pending.get(message.id)?.onProgress?.(message.progress);
+    if (message === READY) {
+      this.#isReady = true;
+      this.#started.resolve();
+    } else if ('progress' in message) this.#pending.get(message.id)?.onProgress?.(message.progress);
     else if ('error' in message) this.#take(message.id)?.reject(decodeError(message.error));
     else this.#take(message.id)?.resolve(message.result);
   }

@@ -91,7 +91,13 @@ export class ReaderThreads implements Readers {
     if (this.#threads.size === 0 && !this.#isStopped) this.#start();
   }
 
-  /** Returns undefined while the first thread is starting, because that takes longer than most ranges. */
+  starting(): Promise<void> | undefined {
+    this.prepare();
+    const threads = this.#usable();
+    return threads.some(({ worker }) => worker.isReady) ? undefined : threads[0]?.worker.started;
+  }
+
+  /** Returns undefined while the first thread is starting, because the caller holds a slot. */
   begin(range: RangeTask): WorkerRead<WorkerResponse> | undefined {
     const ready = this.#ready();
     if (ready === undefined) return undefined;

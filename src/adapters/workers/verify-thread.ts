@@ -61,11 +61,19 @@ function verifyShared({ pages, close }: SharedPages, options: VerifyOptions, wri
 
 /** Checks a closed database without delaying the requests of a running member. */
 export function verifyFileInThread(path: string): Promise<Finding | undefined> {
-  return verifyInThread({ pages: path });
+  try {
+    return startThread().callOnce({ pages: path });
+  } catch {
+    // A limit on threads or on the address space must not prevent a defragmentation.
+    return threadVerifier.verifyFile(path);
+  }
 }
 
 async function verifyInThread(task: VerifyTask, options?: CallOptions<VerifyApi>): Promise<Finding | undefined> {
+  return await startThread().callOnce(task, options);
+}
+
+function startThread(): WorkerClient<VerifyApi> {
   const url = workerUrl(import.meta.url, './verify-worker.ts');
-  const thread = new WorkerClient<VerifyApi>(url, { name: 'scrub', headroomBytes: HEADROOM_BYTES });
-  return await thread.callOnce(task, options);
+  return new WorkerClient(url, { name: 'scrub', headroomBytes: HEADROOM_BYTES });
 }

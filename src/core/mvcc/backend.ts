@@ -199,7 +199,7 @@ export interface Backend {
   sizeBytes(): number;
   /** Bytes allocated less those free for reuse. */
   sizeInUseBytes(): number;
-  /** May read the disk. Returns undefined during a commit or a defragmentation, and if the read fails. */
+  /** May read the disk. Returns undefined during a commit, and if the read fails. */
   freePages?(): FreePages | undefined;
   /** The part of the bytes in use that counts against the quota: the rows of the data tables (isDataTable). */
   dataBytes(): number;
@@ -209,9 +209,8 @@ export interface Backend {
    */
   defragment(done: (error: Error | undefined) => void, check?: CopyCheck): void;
   /**
-   * Aborts a defragmentation and leaves the store unchanged. Commits may resume at once. The copy runs to its end in
-   * the background, and `done` then gets an error. Returns false if it is too late to abort, or aborting is not
-   * possible.
+   * Aborts a defragmentation and leaves the store unchanged. Commits may resume at once. `done` gets an error once the
+   * copy is removed. Returns false if it is too late to abort, or aborting is not possible.
    */
   abortDefragment?(): boolean;
   /** After every view is closed. */
@@ -238,6 +237,8 @@ export interface StoredBackend extends Backend {
   onDamage?: ((error: DamagedDataError) => void) | undefined;
   /** Identifies the format of this backend's images. A backend with the same value can open them. */
   readonly imageForm: string;
+  /** Loads a cold file into the page cache in the background, if it fits. Not while a commit is under way. */
+  warmUp?(done: (readBytes: number) => void): void;
   /** Not while a commit is under way. */
   image(): BackendImage;
   /**

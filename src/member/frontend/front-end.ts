@@ -219,9 +219,7 @@ function isUrgent(dispatcher: Dispatcher, target: string): boolean {
 }
 
 function makeKv({ member, pool, metrics }: FrontEndDeps, quotas: PrefixQuotas | undefined): KvApi {
-  const { core, store, alarms, auth, authenticator, jobs, readers, storage, limits, clock, logger } = member.server;
-  const kvDeps = { core, store, alarms, auth, authenticator, jobs, readers, storage, limits, clock, logger, quotas };
-  return new KvApi(kvDeps, member.compactor, pool, new ReadDurations(metrics));
+  return new KvApi({ ...member.server, quotas }, member.compactor, pool, new ReadDurations(metrics));
 }
 
 /** Also registers the metrics of usage and quotas. Returns undefined if no quota is set. */

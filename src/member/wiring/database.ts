@@ -2,6 +2,7 @@
 import { assert } from '#core/base/assert.ts';
 import { AlarmType } from '#core/gen/rpc.ts';
 import { storedStorageVersion } from '#core/membership/versions.ts';
+import type { CopyCheck } from '#core/mvcc/backend.ts';
 import type { Integrity } from '#server/integrity/integrity.ts';
 import { Compactor } from '#server/state/compactor.ts';
 import { RevisionHolds } from '#server/state/revision-holds.ts';
@@ -65,12 +66,17 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
       pauses: config.compactionPauses,
       onUncaught: deps.onUncaught,
     }),
-    maintenance: new MaintenanceApi(services.server, flusher, {
-      hashDuration: metrics.mvcc.hashDuration,
-      hashRevDuration: metrics.mvcc.hashRevDuration,
-      backendDefragDuration: metrics.disk.backendDefragDuration,
-      defragInflight: metrics.disk.defragInflight,
-    }),
+    maintenance: new MaintenanceApi(
+      services.server,
+      flusher,
+      {
+        hashDuration: metrics.mvcc.hashDuration,
+        hashRevDuration: metrics.mvcc.hashRevDuration,
+        backendDefragDuration: metrics.disk.backendDefragDuration,
+        defragInflight: metrics.disk.defragInflight,
+      },
+      copyCheckOf(deps),
+    ),
     snapshots: new DatabaseSnapshots({
       files: platform.files,
       dir: state.databaseDir,
@@ -102,9 +108,13 @@ function needsSpace({ volumes, server }: Services): boolean {
 
 /** See QuotaMonitorOptions.rewrite. A copy that cannot be verified is not made automatically. */
 export function autoDefragment(deps: MemberDeps, maintenance: MaintenanceApi): (() => Promise<void>) | undefined {
-  const verifier = deps.copyVerifier ?? deps.platform.verifier;
-  if (!deps.config.autoDefrag || verifier === undefined) return undefined;
-  return () => maintenance.rewriteDatabase(copyCheck(verifier));
+  if (!deps.config.autoDefrag || copyCheckOf(deps) === undefined) return undefined;
+  return () => maintenance.rewriteDatabase();
+}
+
+function copyCheckOf({ copyVerifier, platform }: MemberDeps): CopyCheck | undefined {
+  const verifier = copyVerifier ?? platform.verifier;
+  return verifier && copyCheck(verifier);
 }
 
 function makeFlusher({ deps, state, consensus, services }: EarlierSteps, integrity: Integrity): Flusher {

@@ -274,7 +274,7 @@ export class LocalMember {
     // Connections and threads. They end before the files that they use are closed.
     scope.own(this.#auth.hasher, transport, calls, installer);
     scope.defer(() => verified);
-    scope.own(server.storage, server.readers);
+    scope.own(server.storage, server.readers, server.rangeGate);
 
     // These stop within one synchronous step.
     scope.own(applyLoop, node, jobs, server.core);

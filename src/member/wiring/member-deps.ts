@@ -28,7 +28,7 @@ export interface MemberDeps extends RepairOptions, DataSources {
   readonly network?: PeerNetwork | undefined;
   /** Finds the initial members of the cluster. Default: those in the configuration. */
   readonly findInitialCluster?: FindInitialCluster | undefined;
-  /** Checks the copy of an automatic defragmentation while clients are served. Default: the platform's verifier. */
+  /** Checks the copy of a defragmentation while clients are served. Default: the platform's verifier. */
   readonly copyVerifier?: Pick<Verifier, 'verifyFile'> | undefined;
   /** See StateDeps. */
   readonly installAtOnce?: boolean | undefined;

@@ -14,6 +14,7 @@ import { JobRunner } from '#server/job-runner.ts';
 import { BackgroundTasks } from '#server/background/background-tasks.ts';
 import { LeaseApi } from '#server/api/lease-api.ts';
 import { SimpleTokenProvider, type TokenProvider } from '#server/callers/token-provider.ts';
+import { RangeGate } from '#server/state/range-gate.ts';
 import { VolumeGuard } from '#server/state/volume-guard.ts';
 import { WorkerHistory } from '#server/state/worker-history.ts';
 import { WatchDriver } from '#server/state/watch-driver.ts';
@@ -61,6 +62,9 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
   const volumes = volumeGuard(platform, state, config.walDir, { clock, logger: volumeLogger });
   const commitProgress = new WriteProgress();
   const memory = memoryOf(platform);
+  const readers = platform.openReaders?.(state.backend, memory, logger.child('readers'));
+  const rangeGate = new RangeGate(clock, readers);
+  rangeGate.warmUp(state.backend, logger.child('backend'));
   const coreDeps: CoreDeps = {
     memberId: state.memberId,
     clusterId: state.clusterId,
@@ -91,7 +95,8 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
     pendingDataBytes: () => buffer.dataBytes,
     disk: makeStallDetector(deps, state, commitProgress),
     volumes,
-    readers: platform.openReaders?.(state.backend, memory, logger.child('readers')),
+    readers,
+    rangeGate,
     storage:
       memory.hasStorageThread && config.readerThreads !== 0
         ? platform.openStorageWorker?.(state.backend, logger.child('backend'))
@@ -99,7 +104,7 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
   };
   const server: Server = { ...coreDeps, core: new ServerCore(coreDeps) };
   const watchDriver = new WatchDriver(clock, time, newRandom(deps, state), config.watchProgressNotifyMs);
-  const { core, authenticator, readers, store } = server;
+  const { core, authenticator, store } = server;
   const workerHistory =
     readers && new WorkerHistory({ clock, jobs, logger: server.logger, store, readers }, () => watchDriver.wake());
   return {

@@ -22,7 +22,7 @@ import type { Compactor } from '../state/compactor.ts';
 import type { Server, ServerCore } from '../core.ts';
 import { type MemoryPool, READ_BYTES_MAX } from '../callers/memory-pool.ts';
 import type { PrefixQuotas } from '../usage/prefix-quotas.ts';
-import { earlyOffloadKeys, readInWorker } from './worker-ranges.ts';
+import { awaitGate, earlyOffloadKeys, readInWorker } from './worker-ranges.ts';
 import { isChunkable, openChunkedRange, type ChunkedMessage } from './chunked-range.ts';
 import { ReadAdmission, RESPONSE_TOO_LARGE } from './read-admission.ts';
 import { LargeWrites } from './large-writes.ts';
@@ -52,6 +52,7 @@ export type KvApiDeps = Pick<
   | 'jobs'
   | 'limits'
   | 'logger'
+  | 'rangeGate'
   | 'readers'
   | 'storage'
   | 'store'
@@ -213,6 +214,12 @@ export class KvApi {
   }
 
   #readRange(caller: Caller, plan: RangePlan, takesChunks: boolean): RangeMessage | Promise<RangeMessage> {
+    const isShort = plan.kind === 'key' || plan.kind === 'shortRange';
+    const waiting = isShort ? undefined : awaitGate(this.#deps, caller, plan.request);
+    return waiting?.then(() => this.#readNow(caller, plan, takesChunks)) ?? this.#readNow(caller, plan, takesChunks);
+  }
+
+  #readNow(caller: Caller, plan: RangePlan, takesChunks: boolean): RangeMessage | Promise<RangeMessage> {
     if (!takesChunks || !isChunkable(plan.request)) return this.#execute(caller, plan);
     return Promise.resolve(this.#execute(caller, { ...plan, mayChunk: true })).catch((error: unknown) => {
       if (error !== RESPONSE_TOO_LARGE) throw error;

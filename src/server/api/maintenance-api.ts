@@ -58,13 +58,15 @@ export class MaintenanceApi {
   readonly #flusher: Flusher;
   readonly #hashSlots: FairSemaphore;
   readonly #metrics: MaintenanceMetrics | undefined;
+  readonly #checkCopy: CopyCheck | undefined;
   /** Called with true when a client's defragmentation begins, and with false when it ends. */
   onDefragment: (isRunning: boolean) => void = () => {};
   /** One defragmentation runs at a time. All requests that arrive meanwhile share the next one. */
   #defragmenting: Promise<void> = Promise.resolve();
   #nextDefragment: Promise<void> | undefined;
 
-  constructor(deps: MaintenanceApiDeps, flusher: Flusher, metrics?: MaintenanceMetrics) {
+  constructor(deps: MaintenanceApiDeps, flusher: Flusher, metrics?: MaintenanceMetrics, checkCopy?: CopyCheck) {
+    this.#checkCopy = checkCopy;
     this.#core = deps.core;
     this.#deps = deps;
     this.#metrics = metrics;
@@ -143,8 +145,8 @@ export class MaintenanceApi {
   }
 
   /** An automatic defragmentation. It runs on all members at once, so the health service does not report it. */
-  rewriteDatabase(check: CopyCheck): Promise<void> {
-    return this.#afterOtherDefragments(() => this.#defragmentNow(check));
+  rewriteDatabase(): Promise<void> {
+    return this.#afterOtherDefragments(() => this.#defragmentNow());
   }
 
   #afterOtherDefragments(defragment: () => Promise<void>): Promise<void> {
@@ -167,7 +169,7 @@ export class MaintenanceApi {
     return result;
   }
 
-  #defragmentNow(check?: CopyCheck): Promise<void> {
+  #defragmentNow(): Promise<void> {
     const { backend, store, logger, clock } = this.#deps;
     const startMs = clock.monotonicMs();
     const before = backend.sizeBytes();
@@ -185,7 +187,7 @@ export class MaintenanceApi {
           const took = `${Math.round(clock.monotonicMs() - startMs)}ms`;
           logger.info('finished defragmenting', { 'size-before': before, 'size-after': backend.sizeBytes(), took });
           resolve();
-        }, check);
+        }, this.#checkCopy);
       };
       // If the writes during the copy outgrow the write buffer, abort the defragmentation in their favour.
       const giveUp = (): boolean => backend.abortDefragment?.() === true;

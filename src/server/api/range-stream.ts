@@ -11,14 +11,17 @@ import type { PermittedRange } from '../callers/authenticator.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
 import type { MemoryPool } from '../callers/memory-pool.ts';
-import { isLong, readInWorker } from './worker-ranges.ts';
+import { awaitGate, isLong, readInWorker } from './worker-ranges.ts';
 import type { ReadAdmission } from './read-admission.ts';
 
 /** The tag of the field RangeStreamResponse.range_response. */
 const RESPONSE_TAG = 0x0a;
 
 export interface RangeStreamDeps {
-  readonly server: Pick<Server, 'core' | 'authenticator' | 'jobs' | 'limits' | 'logger' | 'readers' | 'store'>;
+  readonly server: Pick<
+    Server,
+    'core' | 'authenticator' | 'jobs' | 'limits' | 'logger' | 'rangeGate' | 'readers' | 'store'
+  >;
   readonly admission: ReadAdmission;
   readonly pool: MemoryPool;
 }
@@ -43,6 +46,7 @@ export async function* rangeStream(
   const { core, authenticator } = deps.server;
   if (!request.serializable) await core.linearizable();
   const permitted = await authenticator.permitRange(caller, request);
+  if (isLong(deps.server, request)) await awaitGate(deps.server, caller, request);
   yield* request.sortTarget === SortTarget.KEY || request.countOnly
     ? inKeyOrder(deps, caller, permitted, request)
     : sorted(deps, caller, permitted, request);

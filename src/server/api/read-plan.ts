@@ -1,4 +1,4 @@
-/** Chooses how a read is executed. KvApi executes the plan in the same event-loop iteration. */
+/** Chooses how a read is executed. KvApi executes the plan in the same event-loop iteration, unless it is a long range. */
 import { readsSingleKeys } from '#core/apply/txn-kind.ts';
 import type { KeyInterval } from '#core/auth/key-interval.ts';
 import type { RangeRequest, TxnRequest } from '#core/gen/rpc.ts';

@@ -19,16 +19,17 @@ export type WorkerRangeDeps = Pick<Server, 'jobs' | 'logger' | 'readers' | 'stor
 interface StoreState {
   readonly store: { readonly keyCount: number };
   readonly storage?: { readonly isCold: boolean } | undefined;
+  readonly rangeGate?: { readonly isWarming: boolean } | undefined;
 }
 
 /** The size from which a short range goes to a reader thread too. */
 export function earlyOffloadKeys(
-  { store, storage }: StoreState,
+  { store, storage, rangeGate }: StoreState,
   admission: Pick<ReadAdmission, 'hasFreeSlot' | 'isIdle'>,
 ): number {
   // A short range must not queue behind long ones.
   if (!admission.hasFreeSlot) return Infinity;
-  if (storage?.isCold === true) return COLD_RANGE_KEYS;
+  if (storage?.isCold === true || rangeGate?.isWarming === true) return COLD_RANGE_KEYS;
   // Under writes, one client gets its pages sooner from the main thread: each commit empties a thread's block cache.
   if (admission.isIdle) return Infinity;
   // A smaller store has not started its reader threads.
@@ -46,6 +47,17 @@ export function isLong(
   if (limit > 0 && limit < keysMin) return false;
   if (countOnly && (revision <= 0 || revision === store.currentRev)) return false;
   return store.isAbove(key, scanEnd(key, rangeEnd), keysMin);
+}
+
+/** Call before a range goes to a reader thread. undefined: it may begin at once. See RangeGate. */
+export function awaitGate(
+  server: Pick<Server, 'rangeGate' | 'readers' | 'store'>,
+  caller: Caller,
+  request: RangeRequest,
+): Promise<void> | undefined {
+  const { rangeGate } = server;
+  const readsValues = !request.keysOnly && !request.countOnly;
+  return rangeGate?.wait(caller, rangeGate.isWarming && readsValues && isLong(server, request, PAGE_KEYS));
 }
 
 /** Calls `makeTask` for the task once a slot is free. undefined: the caller must read the range on the main thread. */

@@ -88,6 +88,8 @@ export interface Readers {
   begin(range: RangeTask): WorkerRead<WorkerResponse> | undefined;
   /** Starts the threads ahead of their first use, because starting is slow. Idempotent. */
   prepare(): void;
+  /** As prepare(), and resolves once the first thread is ready or has failed. undefined: there is nothing to wait for. */
+  starting?(): Promise<void> | undefined;
   /**
    * Reads revisions that are completely flushed. undefined: no thread is available. Rejects like a read from begin().
    */

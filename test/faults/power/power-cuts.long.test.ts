@@ -5,11 +5,12 @@
  */
 import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
 import { lacks, need, optional } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import { TestCluster, Writer } from '../../support/test-cluster.ts';
@@ -121,6 +122,32 @@ async function survive(machine: Machine, cuts: number): Promise<void> {
   }
 }
 
+/** Ends the member at each point of a defragmentation in turn. Returns how many of those left a partial copy. */
+async function interruptDefragmentations(machine: Machine, end: () => Promise<void>): Promise<number> {
+  const { cluster, dir, powerSwitch } = machine;
+  const member = cluster.members[0]!;
+  const { client, server, name } = member;
+  // Enough for the copy to be synced in between.
+  for (let i = 0; i < 12; i++) await client.put({ key: `large/${i}`, value: LARGE_VALUE });
+  let copies = 0;
+  for (let point = 1, isDone = false; !isDone; point++) {
+    await client.put({ key: `point/${point}`, value: 'x' });
+    const hashes = await cluster.hashes();
+    writeFileSync(powerSwitch, Buffer.alloc(point));
+    isDone = await client.defragment({ timeoutMs: 60_000 }).then(
+      () => true,
+      () => false,
+    );
+    if (!isDone) await until('the member is killed', () => Promise.resolve(!server.running));
+    if (existsSync(join(server.dataDir, 'member/snap', `${DATABASE_FILE}.tmp`))) copies++;
+    await end();
+    await cluster.launch(member);
+    expect(await cluster.hashes(), `the hash after point ${point}`).toEqual(hashes);
+    expect(readFileSync(join(dir, `${name}.log`), 'utf8'), `the log after point ${point}`).not.toMatch(DAMAGE);
+  }
+  return copies;
+}
+
 describe.skipIf(lacks(REQUESTED, powerCutsUnavailable))(`SEED=${SEED}`, { timeout: 3_600_000 }, () => {
   describe.each(['ext4', 'xfs'] as const)('on %s', (type) => {
     test.each([1, 3])('%i members keep every acknowledged write', async (members) => {
@@ -128,6 +155,20 @@ describe.skipIf(lacks(REQUESTED, powerCutsUnavailable))(`SEED=${SEED}`, { timeou
       await survive(machine, CUTS);
       expect(new Set(await machine.cluster.hashes()).size).toBe(1);
     });
+
+    test.each(['a kill', 'a cut', 'a cut after a foreign sync'])(
+      'a defragmentation survives %s at each point',
+      async (fault) => {
+        // No timer adds a point.
+        const machine = await boot(type, 1, { flags: ['--backend-batch-interval=1h'] });
+        const copies = await interruptDefragmentations(machine, async () => {
+          if (fault !== 'a kill') return cutPower(machine, fault !== 'a cut');
+          await machine.cluster.members[0]!.server.kill();
+          rmSync(machine.powerSwitch);
+        });
+        expect(copies).toBeGreaterThanOrEqual(6);
+      },
+    );
 
     test('the test fails without the sync of the WAL', async () => {
       // Without a commit of the database, the start cannot notice that the WAL is too short.

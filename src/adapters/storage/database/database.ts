@@ -95,6 +95,11 @@ export class Database implements StoredBackend {
     }
   }
 
+  warmUp(done: (readBytes: number) => void): void {
+    if (this.file.warmUp === undefined) done(0);
+    else this.file.warmUp(done);
+  }
+
   image(): BackendImage {
     const image = this.file.image();
     return {

@@ -11,7 +11,7 @@ import type { Finding } from '#core/ports/verifier.ts';
 import { DatabaseError } from '../bbolt/database-error.ts';
 import { VersionRow } from '../bbolt/version-row.ts';
 import { readCheckedCommit } from '../lmdb/meta-pages.ts';
-import { auditCommit } from '../lmdb/page-audit.ts';
+import { auditCommit, auditInOrder } from '../lmdb/page-audit.ts';
 import { PageView } from '../lmdb/reader/page-view.ts';
 import { pagesOfFile, type StoredPages } from '../lmdb/shared-pages.ts';
 import { BlockView } from './block-view.ts';
@@ -23,7 +23,7 @@ export function* verifyFile(path: string): Work<Finding | undefined> {
   let fd: number | undefined;
   try {
     fd = openSync(path, 'r');
-    return yield* verifyPages(pagesOfFile(fd, readCheckedCommit(fd)));
+    return yield* verifyPages(pagesOfFile(fd, readCheckedCommit(fd)), auditInOrder);
   } catch (error) {
     return findingOf(error, false);
   } finally {
@@ -32,7 +32,7 @@ export function* verifyFile(path: string): Work<Finding | undefined> {
 }
 
 /** Verifies a commit whose pages cannot change meanwhile. */
-export function* verifyPages(pages: StoredPages): Work<Finding | undefined> {
+export function* verifyPages(pages: StoredPages, audit: typeof auditInOrder = auditCommit): Work<Finding | undefined> {
   let file: PageView;
   try {
     file = new PageView(pages);
@@ -43,7 +43,7 @@ export function* verifyPages(pages: StoredPages): Work<Finding | undefined> {
   try {
     const finding = yield* verifyTables(file);
     if (finding !== undefined) return finding;
-    const [fault] = (yield* auditCommit(pages.fd, pages)).faults;
+    const [fault] = (yield* audit(pages.fd, pages)).faults;
     return fault === undefined ? undefined : findingOf(new DamagedDataError(undefined, fault), true);
   } catch (error) {
     return findingOf(error, true);

@@ -13,13 +13,14 @@ import {
 import { mapSizeBytes } from './address-space.ts';
 import { TimeBudget } from '#core/ports/time-budget.ts';
 import { Committer } from './commit.ts';
+import { copyCompact, type CopyCompact } from './compact-copy.ts';
 import type { Environment } from './environment.ts';
 import { commitFailure } from './failures.ts';
 import { FORMAT_VERSION, readCheckedCommit } from './meta-pages.ts';
 import { LmdbImage } from './image.ts';
 import { sharePages, type PinnedFile, type SharedPages } from './shared-pages.ts';
 import { LmdbView } from './view.ts';
-import { WarmUp } from './warm-up.ts';
+import { warmUp } from './warm-up.ts';
 import { consumeWriteErrors } from './write-errors.ts';
 import { adoptDataFile, openDataFile, rewriteDataFile } from './data-file.ts';
 import type { DataFileOptions, Rewriting, RewrittenFile } from './data-file.ts';
@@ -30,7 +31,9 @@ export interface LmdbBackendOptions {
   readonly mapSizeBytes?: number;
   /** Commits are reported before they are durable: for tests. */
   readonly noSync?: boolean;
-  /** Limits the warm-up of a replaced file. Default: Node's figure, which misses the limit of a parent cgroup. */
+  /** Writes the copy of a defragmentation. Default: on this thread, and regardless of the free space. */
+  readonly copy?: CopyCompact;
+  /** Limits the warm-up. Default: there is none. */
   readonly availableMemoryBytes?: () => number;
   /** Default: commits have a budget of their own. */
   readonly time?: TimeBudget;
@@ -38,11 +41,12 @@ export interface LmdbBackendOptions {
 
 /** Creates the file if there is none. Throws an Error that names the path if it is damaged or not a database. */
 export function openLmdbBackend(options: LmdbBackendOptions): LmdbBackend {
-  const { path, noSync = false, availableMemoryBytes, time } = options;
+  const { path, noSync = false, availableMemoryBytes, time, copy } = options;
   return new LmdbBackend(
     { path, mapSizeBytes: options.mapSizeBytes ?? mapSizeBytes(), noSync },
     availableMemoryBytes,
     time,
+    copy,
   );
 }
 
@@ -57,6 +61,7 @@ export class LmdbBackend implements StoredBackend {
   readonly #options: DataFileOptions;
   readonly #availableMemoryBytes: () => number;
   readonly #time: TimeBudget;
+  readonly #copy: CopyCompact;
   #environment: Environment;
   /** Identifies the current data file. Incremented whenever the file is replaced. */
   #file = 0;
@@ -67,15 +72,17 @@ export class LmdbBackend implements StoredBackend {
   readonly #views = new Set<LmdbView>();
   /** Replaced environments that still have open views, each with the file that replaced it. */
   readonly #formers = new Map<Environment, RewrittenFile>();
-  /** Loads the data file into the page cache after it was replaced. */
-  #warmUp: WarmUp | undefined;
+  /** Aborted once the first file is closed or replaced. A later file has just passed through the page cache. */
+  readonly #warming = new AbortController();
   #rewriting: Rewriting | undefined;
 
   constructor(
     options: DataFileOptions,
-    availableMemoryBytes = (): number => process.availableMemory(),
+    availableMemoryBytes = (): number => 0,
     time = new TimeBudget(),
+    copy: CopyCompact = copyCompact,
   ) {
+    this.#copy = copy;
     this.#time = time;
     this.#availableMemoryBytes = availableMemoryBytes;
     this.#options = options;
@@ -117,12 +124,12 @@ export class LmdbBackend implements StoredBackend {
   /** An error leaves the backend as it was, and usable. */
   defragment(done: (error: Error | undefined) => void, check?: CopyCheck): void {
     this.#start('defragmenting');
-    const rewriting: Rewriting = { isGivenUp: false, isInstalled: false, check };
+    const rewriting: Rewriting = { abort: new AbortController(), isInstalled: false, copy: this.#copy, check };
     this.#rewriting = rewriting;
     rewriteDataFile(this.#environment, this.#options, rewriting, (error, rewritten) => {
       this.#rewriting = undefined;
       // If the rewrite was abandoned, a commit may be in flight and the state must stay as it is.
-      if (!rewriting.isGivenUp) this.#state = 'ready';
+      if (!rewriting.abort.signal.aborted) this.#state = 'ready';
       if (rewritten !== undefined) this.#replaceEnvironment(rewritten);
       done(error);
     });
@@ -131,8 +138,8 @@ export class LmdbBackend implements StoredBackend {
   abortDefragment(): boolean {
     const rewriting = this.#rewriting;
     if (rewriting === undefined || rewriting.isInstalled) return false;
-    if (!rewriting.isGivenUp) this.#state = 'ready';
-    rewriting.isGivenUp = true;
+    if (!rewriting.abort.signal.aborted) this.#state = 'ready';
+    rewriting.abort.abort(new Error('the writes during the defragmentation exceeded the write buffer'));
     return true;
   }
 
@@ -143,6 +150,13 @@ export class LmdbBackend implements StoredBackend {
       if (adopted !== undefined) this.#replaceEnvironment(adopted);
       done(error);
     });
+  }
+
+  warmUp(onEnd: (readBytes: number) => void): void {
+    const bytesMax = this.#availableMemoryBytes();
+    if (this.sizeInUseBytes() > bytesMax) return onEnd(0);
+    const { signal } = this.#warming;
+    void warmUp({ path: this.#options.path, fd: this.#environment.fd, bytesMax, signal }).then(onEnd);
   }
 
   image(): BackendImage {
@@ -198,7 +212,7 @@ export class LmdbBackend implements StoredBackend {
 
   freePages(): FreePages | undefined {
     const environment = this.#environment;
-    const runs = this.#state === 'ready' ? environment.freeRuns() : undefined;
+    const runs = this.#state === 'ready' || this.#state === 'defragmenting' ? environment.freeRuns() : undefined;
     if (runs === undefined) return undefined;
     const { writtenBytes, usage } = environment;
     const takenBytes = (): number =>
@@ -220,7 +234,7 @@ export class LmdbBackend implements StoredBackend {
   }
 
   close(): void {
-    this.#warmUp?.stop();
+    this.#warming.abort();
     assert(this.#rewriting === undefined, 'backend closed while its file is copied');
     assert(this.#views.size === 0, 'backend closed under open views', { views: this.#views.size });
     assert(this.#state === 'ready' || this.#state === 'failed', `backend closed while ${this.#state}`);
@@ -248,10 +262,7 @@ export class LmdbBackend implements StoredBackend {
     this.#environment = rewritten.environment;
     this.#file++;
     this.#committer = new Committer(rewritten.environment, this.#time);
-    this.#warmUp?.stop();
-    // The former file's pages leave the page cache when it is freed. Reading more than half of the available memory
-    // would evict other data.
-    this.#warmUp = new WarmUp(this.#options.path, this.#availableMemoryBytes() / 2);
+    this.#warming.abort();
     if (former.activeTxns === 0) rewritten.retire(former);
     else this.#formers.set(former, rewritten);
   }

@@ -17,12 +17,14 @@ import {
   rmSync,
   statSync,
 } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { promisify } from 'node:util';
 import { checkDataFile } from './file-header.ts';
 import { FILE_MODE, lockPath, withPath } from './open-check.ts';
 import { Environment } from './environment.ts';
 import type { EnvironmentOptions } from './environment.ts';
-import { warmUpEnds } from './warm-up.ts';
+import type { CopyCompact } from './compact-copy.ts';
 
 export type DataFileOptions = EnvironmentOptions;
 
@@ -55,10 +57,11 @@ export function openDataFile(options: DataFileOptions): Environment {
 
 /** The state of a rewrite in progress. */
 export interface Rewriting {
-  /** Commits to the original have resumed, so the copy is stale and must not replace it. */
-  isGivenUp: boolean;
+  /** Aborted once commits to the original resume. The copy is then stale, and must not replace it. */
+  readonly abort: AbortController;
   /** The copy has replaced the original. */
   isInstalled: boolean;
+  readonly copy: CopyCompact;
   readonly check: CopyCheck | undefined;
 }
 
@@ -73,38 +76,35 @@ export function rewriteDataFile(
   done: (error: Error | undefined, rewritten?: RewrittenFile) => void,
 ): void {
   const { path } = options;
-  const temporary = temporaryPath(path);
-  const fail = (error: unknown): void => {
-    removeTemporary(path);
-    const reason = asError(error);
+  // The new file is in effect even if this sync fails; the next commit would then fail as well.
+  const finish = (rewritten: RewrittenFile): void => syncFile(dirname(path), (error) => done(error, rewritten));
+  const fail = async (thrown: unknown): Promise<void> => {
+    // Off this thread, because freeing a large file takes long. The next start removes what remains.
+    await Promise.allSettled([temporaryPath(path), lockPath(temporaryPath(path))].map((each) => rm(each)));
+    // A resumed commit may have overwritten pages under the copy, which then fails with a misleading error.
+    const reason = asError(rewriting.abort.signal.reason ?? thrown);
     done(new Error(`cannot rewrite ${path}: ${reason.message}`, { cause: reason }));
   };
-  const outOfDate = (): Error | undefined =>
-    rewriting.isGivenUp ? new Error('the writes during the defragmentation exceeded the write buffer') : undefined;
-  environment.copyCompact(temporary, (copyError) => {
-    const error = copyError ?? outOfDate();
-    if (error !== undefined) return fail(error);
-    warmUpEnds(temporary, () => {
-      try {
-        primeCopy({ ...options, path: temporary });
-      } catch (error) {
-        return fail(error);
-      }
-      syncAndCheck(temporary, rewriting.check, (checkError) => {
-        const error = checkError ?? outOfDate();
-        if (error !== undefined) return fail(error);
-        let rewritten: RewrittenFile;
-        try {
-          rewritten = installCopy(options);
-          rewriting.isInstalled = true;
-        } catch (error) {
-          return fail(error);
-        }
-        // The new file is in effect even if this sync fails; the next commit would then fail as well.
-        syncFile(dirname(path), (error) => done(error, rewritten));
-      });
-    });
-  });
+  void copyAndInstall(environment, options, rewriting).then(finish, fail);
+}
+
+async function copyAndInstall(
+  { fd, usage }: Environment,
+  options: DataFileOptions,
+  rewriting: Rewriting,
+): Promise<RewrittenFile> {
+  const path = temporaryPath(options.path);
+  const { signal } = rewriting.abort;
+  await rewriting.copy({ fd, txn: usage.txn, usedBytes: usage.usedBytes, path }, signal);
+  signal.throwIfAborted();
+  // LMDB trusts the metadata that it opens.
+  checkDataFile(path, 'write');
+  primeCopy({ ...options, path });
+  await promisify(syncAndCheck)(path, rewriting.check);
+  signal.throwIfAborted();
+  const rewritten = installCopy(options);
+  rewriting.isInstalled = true;
+  return rewritten;
 }
 
 /** Replaces the file with the database at `from`, which must not be open. Otherwise like rewriteDataFile. */

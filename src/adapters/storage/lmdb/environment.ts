@@ -158,12 +158,6 @@ export class Environment {
     this.#reserve.release();
   }
 
-  /** Writes a copy without free pages to `path`, which must not exist, off this thread; unsynced. */
-  copyCompact(path: string, done: (error: Error | undefined) => void): void {
-    const copied = (error?: Error): void => done(error === undefined ? undefined : describeNativeError(error));
-    this.#env.copy(path, true, trackNativeWork(copied));
-  }
-
   /**
    * Makes the free-page table non-empty. Called once for a new or newly copied file.
    *

@@ -6,7 +6,16 @@ import { closeSync, fdatasyncSync, openSync, writeSync } from 'node:fs';
 import { ifReadable } from '#core/base/read-failure.ts';
 import { getUint16LE, getUint32LE, getUint64LE } from '#core/base/bytes.ts';
 import { DamagedDataError } from '#core/base/damage.ts';
-import { DB_BYTES, DB_FLAGS_AT, DB_ROOT, FLAGS_AT, PAGE_TXN_AT, readFully } from './page-format.ts';
+import {
+  DB_BYTES,
+  DB_DEPTH_AT,
+  DB_FLAGS_AT,
+  DB_ROOT,
+  FLAGS_AT,
+  META_PAGES,
+  PAGE_TXN_AT,
+  readFully,
+} from './page-format.ts';
 
 export const MAGIC = 0xbeefc0de;
 export const FORMAT_VERSION = 2;
@@ -109,6 +118,20 @@ export function restoreMetaPage(path: string, skipsUnreadable = false): boolean 
   } finally {
     closeSync(fd);
   }
+}
+
+/** Both meta pages for a copy of `commit` that has no free pages, and ends with its main root. */
+export function packedMetaPages(fd: number, { txn, pageBytes }: StoredCommit, mainRoot: number): Uint8Array {
+  const pages = Buffer.alloc(META_PAGES * pageBytes);
+  readFully(fd, pages, (txn % META_PAGES) * pageBytes, META_BYTES);
+  // The start of the free list's record holds the file's page size and flags.
+  pages.fill(0, FREE_RECORD_AT + DB_DEPTH_AT, FREE_RECORD_AT + DB_ROOT);
+  pages.fill(0xff, FREE_RECORD_AT + DB_ROOT, FREE_RECORD_AT + DB_BYTES);
+  pages.writeBigUInt64LE(BigInt(mainRoot), MAIN_RECORD_AT + DB_ROOT);
+  pages.writeBigUInt64LE(BigInt(mainRoot), LAST_PAGE_AT);
+  pages.copyWithin(pageBytes, 0, META_BYTES);
+  for (let page = 0; page < META_PAGES; page++) pages.writeBigUInt64LE(BigInt(page), page * pageBytes);
+  return pages;
 }
 
 /** Returns what is wrong if there is no valid meta page at `position`. */

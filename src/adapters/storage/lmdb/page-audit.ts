@@ -45,6 +45,8 @@ const REFERENCE_BYTES = 24;
 /** Bounds the memory for the state of each page, because a meta page may claim any size. */
 const UNWRITTEN_PAGES_MAX = 2 ** 24;
 const FAULTS_MAX = 100;
+/** Reading through a value of up to this size costs less than another request. */
+const THROUGH_BYTES_MAX = 128 * 1024;
 
 export interface PageAudit {
   readonly pageBytes: number;
@@ -79,6 +81,14 @@ export function auditCommit(fd: number, commit: StoredCommit, reading?: TableRea
   return new Audit(fd, commit, { reading }).run();
 }
 
+/**
+ * As auditCommit, for a caller that waits. It reads through short values instead of skipping from header to header, so
+ * that the kernel reads ahead.
+ */
+export function auditInOrder(fd: number, commit: StoredCommit): Work<PageAudit> {
+  return new Audit(fd, commit, { readsThrough: true }).run();
+}
+
 /** The faults in the meta page, the list of tables and the free list. Reads no page of a table. */
 export function auditMetadata(fd: number, commit: StoredCommit): readonly string[] {
   return runToEnd(new Audit(fd, commit, { skipsTables: true }).run()).faults;
@@ -91,8 +101,17 @@ export function freeRuns(fd: number, commit: StoredCommit, txn: number): number[
   return audit.freeRuns();
 }
 
-/** What an audit leaves out. */
+/** The positions of chunks of `chunkBytes` that cover all pages of the tables. Each begins with such a page. */
+export function usedChunks(fd: number, commit: StoredCommit, chunkBytes: number): number[] {
+  const audit = new Audit(fd, commit, { skipsTables: true });
+  runToEnd(audit.run());
+  return audit.unseenChunks(chunkBytes / commit.pageBytes).map((page) => page * commit.pageBytes);
+}
+
+/** What an audit reads, and what it leaves out. */
 interface Scope {
+  /** See auditInOrder. */
+  readonly readsThrough?: boolean;
   readonly reading?: TableReading | undefined;
   readonly skipsTables?: boolean;
   /** Ignores the pages that this or a later transaction has freed. */
@@ -127,10 +146,14 @@ class Audit {
   readonly #state: Uint8Array;
   readonly #skipsTables: boolean;
   readonly #freedBefore: number;
+  /** Receives the values that are read through. */
+  readonly #through: Uint8Array;
   /** For a table that is skipped, its record supplies the number of used pages. */
   readonly #counts = { used: 0, free: 0 };
 
-  constructor(fd: number, commit: StoredCommit, { reading, skipsTables = false, freedBefore = Infinity }: Scope) {
+  constructor(fd: number, commit: StoredCommit, scope: Scope) {
+    const { reading, readsThrough = false, skipsTables = false, freedBefore = Infinity } = scope;
+    this.#through = readsThrough ? new Uint8Array(THROUGH_BYTES_MAX) : EMPTY;
     this.#freedBefore = freedBefore;
     this.#skipsTables = skipsTables;
     this.#fd = fd;
@@ -168,6 +191,15 @@ class Audit {
     return runs;
   }
 
+  /** The first pages of chunks that cover what run() has skipped. */
+  unseenChunks(chunkPages: number): number[] {
+    const starts: number[] = [];
+    for (let page = this.#state.indexOf(UNSEEN); page >= 0; page = this.#state.indexOf(UNSEEN, page + chunkPages)) {
+      starts.push(page);
+    }
+    return starts;
+  }
+
   /** Walks a tree, and compares it with its record. */
   *#walkTree(record: Uint8Array, kind: Tree['kind'], name: string): Work<void> {
     const tree: Tree = { kind, name, pages: [0, 0, 0], depth: 0 };
@@ -179,7 +211,7 @@ class Audit {
 
   *#walk(number: number, tree: Tree, bounds: Bounds, depth: number): Work<void> {
     if (!this.#mark(number, USED, tree.name)) return;
-    const page = this.#read(number, this.#commit.pageBytes, tree);
+    const page = this.#read(number, new Uint8Array(this.#commit.pageBytes), tree);
     if (page === undefined) return;
     yield page.length;
     const isBranch = getUint16LE(page, FLAGS_AT) === PAGE_BRANCH;
@@ -238,7 +270,11 @@ class Audit {
     for (let at = 0; at < pages; at++) this.#mark(first + at, USED, `${tree.name} (large value)`);
     tree.pages[2] += pages;
     const isNeeded = tree.kind === 'free' || this.#reading !== undefined;
-    const bytes = this.#read(first, HEADER_BYTES + (isNeeded ? length : 0), tree, pages);
+    const into =
+      !isNeeded && HEADER_BYTES + length <= this.#through.length
+        ? this.#through.subarray(0, HEADER_BYTES + length)
+        : new Uint8Array(HEADER_BYTES + (isNeeded ? length : 0));
+    const bytes = this.#read(first, into, tree, pages);
     if (bytes === undefined) return undefined;
     if (!this.#isPage(bytes, first, PAGE_OVERFLOW) || getUint32LE(bytes, LOWER_AT) !== pages) {
       this.#fault(`page ${first} of ${tree.name} does not begin a large value`);
@@ -280,10 +316,9 @@ class Audit {
     return before === UNSEEN;
   }
 
-  /** Reads the first `length` bytes of a run of `pages`. */
-  #read(page: number, length: number, { name }: Tree, pages = 1): Uint8Array | undefined {
+  /** Fills `bytes` from the start of a run of `pages`. */
+  #read(page: number, bytes: Uint8Array, { name }: Tree, pages = 1): Uint8Array | undefined {
     if (page + pages > this.#filePages) return this.#fault(`page ${page} is missing at the end of the file`);
-    const bytes = new Uint8Array(length);
     try {
       readFully(this.#fd, bytes, page * this.#commit.pageBytes);
       return bytes;

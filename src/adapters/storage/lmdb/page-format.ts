@@ -20,6 +20,8 @@ export const PAGE_BYTES_MAX = 65_536;
 export const PAGE_TXN_AT = 8;
 /** A page number with all bits set, which marks an empty tree, is at least this. */
 export const NO_PAGE_MIN = 2 ** 48;
+/** The size of a page number in a branch. Elsewhere it has two more bytes, which are 0. */
+export const PAGE_NUMBER_BYTES = 6;
 /** Header offsets of the page's flags and of the end of its node offsets. */
 export const FLAGS_AT = 18;
 export const LOWER_AT = 20;

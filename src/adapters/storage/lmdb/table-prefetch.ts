@@ -24,7 +24,7 @@ import {
 } from './tree-pages.ts';
 
 /** A cloud disk counts a request of up to this size as one operation. */
-const READ_BYTES_MAX = 256 * 1024;
+export const READ_BYTES_MAX: number = 256 * 1024;
 /** Reading over a gap of up to this size costs less than another request. */
 const GAP_BYTES_MAX = 64 * 1024;
 /** Leaves threads of the pool for the WAL. */
@@ -132,7 +132,7 @@ class Prefetch {
 }
 
 /** Divides sorted page numbers into groups that one request can read. */
-function* nearbyPages(pages: Float64Array, pageBytes: number): Generator<Float64Array> {
+export function* nearbyPages(pages: Float64Array, pageBytes: number): Generator<Float64Array> {
   let start = 0;
   for (let at = 1; at <= pages.length; at++) {
     const page = pages[at] ?? Infinity;

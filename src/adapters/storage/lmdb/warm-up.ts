@@ -1,74 +1,59 @@
 /**
- * Reads a new data file into the page cache, off this thread. LMDB writes a compacted copy with O_DIRECT, which
- * bypasses the cache. It reads through a memory map, so each uncached page would block the event loop for a disk read.
+ * Reads a data file into the page cache after a reboot: in order, in large requests, and off this thread. A list would
+ * otherwise wait for the disk once per value.
  */
-import { close, fstat, open, read } from 'node:fs';
+import { type FileHandle, open } from 'node:fs/promises';
+import { readNewestCommit } from './meta-pages.ts';
+import { usedChunks } from './page-audit.ts';
 
-const READ_BYTES = 256 * 1024;
-/** Pause between background reads, so that they do not monopolize the disk or the kernel's memory reclaim. */
-const PAUSE_MS = 1;
-/** The start of the file holds the meta pages, which locate the root. */
-const HEADER_BYTES = 64 * 1024;
-/** The end of a copy holds its root. */
-const END_BYTES = 1024 * 1024;
+/** With the kernel's read-ahead, a page fault or a write to the WAL queues behind about twice this much. */
+const READ_BYTES = 512 * 1024;
+/** The number of used pages that are read to learn whether the file is cached. */
+const PROBES = 16;
+/** A smaller database is cached after a few page faults. */
+const USED_BYTES_MIN = 8 * 1024 ** 2;
 
-/** Preloads the pages that opening a copy reads. Errors are ignored, because they only cost time. */
-export function warmUpEnds(path: string, done: (bytes: number) => void): void {
-  openFile(path, (fd, size) => {
-    if (fd === undefined) return done(0);
+export interface WarmUpOptions {
+  readonly path: string;
+  /** An open descriptor of the file. It is used only within the call, during which no commit may be in flight. */
+  readonly fd: number;
+  /** A file that needs more of the page cache is not read, because its end would evict its start, and the index. */
+  readonly bytesMax: number;
+  readonly signal: AbortSignal;
+  /** Grows whenever this process reads from a disk. */
+  readonly diskReads?: () => number;
+}
+
+/** Skips the free pages, and a file that is cached already. Resolves to the bytes read. An error only ends the warm-up. */
+export async function warmUp(options: WarmUpOptions): Promise<number> {
+  const { path, fd, bytesMax, signal, diskReads = (): number => process.resourceUsage().fsRead } = options;
+  let file: FileHandle | undefined;
+  let readBytes = 0;
+  try {
+    const positions = usedChunks(fd, readNewestCommit(fd), READ_BYTES);
+    const bytes = positions.length * READ_BYTES;
+    if (bytes < USED_BYTES_MIN || bytes > bytesMax) return 0;
+    file = await open(path, 'r');
+    if (await isCached(file, positions, diskReads)) return 0;
     const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
-    const endStart = Math.max(0, size - END_BYTES);
-    const all = { isStopped: false, pauseMs: 0 };
-    readPart(fd, buffer, 0, Math.min(HEADER_BYTES, endStart), all, (headerBytes) => {
-      readPart(fd, buffer, endStart, size, all, (bytes) => close(fd, () => done(headerBytes + bytes)));
-    });
-  });
-}
-
-/** Preloads the file, or its last `bytesMax`, in the background. */
-export class WarmUp {
-  readonly #run = { isStopped: false, pauseMs: PAUSE_MS };
-
-  constructor(path: string, bytesMax: number, done: (bytes: number) => void = () => {}) {
-    openFile(path, (fd, size) => {
-      if (fd === undefined) return done(0);
-      const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
-      const start = Math.max(0, size - bytesMax);
-      readPart(fd, buffer, start, size, this.#run, (bytes) => close(fd, () => done(bytes)));
-    });
+    for (const position of positions) {
+      if (signal.aborted) break;
+      readBytes += (await file.read(buffer, 0, READ_BYTES, position)).bytesRead;
+    }
+  } catch {
+    // Reporting an unreadable page is left to the request that needs it, and to the scrub.
+  } finally {
+    await file?.close().catch(() => {});
   }
+  return readBytes;
+}
 
-  /** Called when the file is no longer in use. */
-  stop(): void {
-    this.#run.isStopped = true;
+/** A few misses prove nothing, because the reads of other threads count too. */
+async function isCached(file: FileHandle, positions: readonly number[], diskReads: () => number): Promise<boolean> {
+  for (let probe = 0, misses = 0; probe < PROBES; probe++) {
+    const before = diskReads();
+    await file.read(new Uint8Array(1), 0, 1, positions[Math.floor(((probe + 0.5) / PROBES) * positions.length)]);
+    if (diskReads() > before && ++misses >= PROBES / 4) return false;
   }
-}
-
-function openFile(path: string, opened: (fd: number | undefined, size: number) => void): void {
-  open(path, 'r', (error, fd) => {
-    if (error !== null) return opened(undefined, 0);
-    fstat(fd, (error, stat) => {
-      if (error === null) opened(fd, stat.size);
-      else close(fd, () => opened(undefined, 0));
-    });
-  });
-}
-
-interface Run {
-  readonly isStopped: boolean;
-  readonly pauseMs: number;
-}
-
-function readPart(fd: number, buffer: Buffer, from: number, to: number, run: Run, done: (bytes: number) => void): void {
-  let at = from;
-  const next = (): void => {
-    if (at >= to || run.isStopped) return done(at - from);
-    read(fd, buffer, 0, Math.min(buffer.length, to - at), at, (error, bytes) => {
-      if (error !== null || bytes === 0) return done(at - from);
-      at += bytes;
-      if (run.pauseMs === 0) next();
-      else setTimeout(next, run.pauseMs).unref();
-    });
-  };
-  next();
+  return true;
 }

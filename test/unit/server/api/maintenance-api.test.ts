@@ -33,7 +33,7 @@ test.each([undefined, new Error('no space left')])(
     await Promise.resolve();
     expect(seen).toEqual([true, 'defragment', false]);
     // An automatic defragmentation is not reported to the health service.
-    await api.rewriteDatabase(() => {}).catch(() => {});
+    await api.rewriteDatabase().catch(() => {});
     expect(seen.slice(3)).toEqual(['defragment']);
   },
 );

@@ -30,8 +30,6 @@ export interface NativeEnv {
    * on this thread, with 0 once the transaction is durable, else with an error code; then nothing of it was applied.
    */
   startWriting(instructions: number, done: (status: number) => void): void;
-  /** Writes a copy to `path`, which must not exist, on a thread of libuv's pool. It is not synced. */
-  copy(path: string, compact: boolean, done: (error?: Error) => void): void;
   /** Statistics of the table that names the others. */
   stat(): NativeStat;
   /** Statistics of the table of free pages. */

@@ -1,0 +1,47 @@
+import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
+import { warmUp, type WarmUpOptions } from '#adapters/storage/lmdb/warm-up.ts';
+import { bytes, commit } from '../../../../conformance/backend/support.ts';
+
+const MIB = 1024 ** 2;
+let dir: string;
+let cold: WarmUpOptions;
+
+/** 10 MiB of values, with 10 MiB of free pages in their middle. */
+beforeAll(async () => {
+  dir = mkdtempSync(join(tmpdir(), 'quorate-warm-'));
+  const path = join(dir, 'data.mdb');
+  const backend = openLmdbBackend({ path, noSync: true });
+  await commit(backend, (batch) => {
+    for (let i = 0; i < 20; i++) batch.put('rev', bytes(i), new Uint8Array(MIB));
+  });
+  await commit(backend, (batch) => {
+    for (let i = 5; i < 15; i++) batch.delete('rev', bytes(i));
+  });
+  backend.close();
+  let reads = 0;
+  const { signal } = new AbortController();
+  cold = { path, fd: openSync(path, 'r'), bytesMax: 15 * MIB, signal, diskReads: () => reads++ };
+});
+afterAll(() => {
+  closeSync(cold.fd);
+  rmSync(dir, { recursive: true });
+});
+
+test('reads the used pages of a cold file, and skips the free ones', async () => {
+  const readBytes = await warmUp(cold);
+  expect(readBytes).toBeGreaterThan(10 * MIB);
+  expect(readBytes).toBeLessThan(13 * MIB);
+});
+
+test.each<[string, Partial<WarmUpOptions>]>([
+  ['is cached', { diskReads: () => 0 }],
+  ['exceeds the memory', { bytesMax: 9 * MIB }],
+  ['is no longer in use', { signal: AbortSignal.abort() }],
+  ['cannot be opened', { path: '' }],
+])('reads nothing of a file that %s', async (_, options) => {
+  expect(await warmUp({ ...cold, ...options })).toBe(0);
+});
