@@ -19,6 +19,8 @@ export const PATH = {
   defragment: '/etcdserverpb.Maintenance/Defragment',
   status: '/etcdserverpb.Maintenance/Status',
   memberAdd: '/etcdserverpb.Cluster/MemberAdd',
+  memberRemove: '/etcdserverpb.Cluster/MemberRemove',
+  moveLeader: '/etcdserverpb.Maintenance/MoveLeader',
 } as const;
 
 /** grpc-status. */

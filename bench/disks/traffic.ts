@@ -1,0 +1,98 @@
+/** An ordinary cluster's requests: 70% of the writes renew a Lease, 30% update a pod, and a read gets a pod. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '#core/base/thrown.ts';
+import { encodePutRequest, type PutRequestInit } from '#core/gen/rpc.ts';
+import { Client, PATH } from '../load/client.ts';
+import { Latencies } from '../load/latencies.ts';
+import { sendUntilAdmitted } from '../load/preload.ts';
+import { KeySpace, seededRandom, valueOf } from '../load/workload.ts';
+
+export const PODS = new KeySpace('/registry/pods/default/web-');
+export const POD_BYTES = 8000;
+const POD_SHARE = 0.3;
+const LEASES = new KeySpace('/registry/leases/kube-node-lease/');
+const LEASE_BYTES = 500;
+const NODES = 500;
+export const MEAN_WRITE_BYTES = POD_SHARE * POD_BYTES + (1 - POD_SHARE) * LEASE_BYTES;
+const READS_PER_SECOND = 15;
+/** The time that Kubernetes' leader election gives a renewal. */
+const DEADLINE_MS = 5000;
+const BURST_WRITERS = 64;
+
+export class Workload {
+  readonly random = seededRandom(1);
+  readonly #value = valueOf(POD_BYTES, this.random);
+  readonly #pods: number;
+
+  constructor(pods: number) {
+    this.#pods = pods;
+  }
+
+  podKey(): Uint8Array {
+    return PODS.key(Math.floor(this.random() * this.#pods));
+  }
+
+  write(): PutRequestInit {
+    if (this.random() < POD_SHARE) return { key: this.podKey(), value: this.#value };
+    return { key: LEASES.key(Math.floor(this.random() * NODES)), value: this.#value.subarray(0, LEASE_BYTES) };
+  }
+
+  /** Writes in a closed loop until `isOver`. Resolves with the number of writes. */
+  async burst(client: Client, isOver: (writes: number) => boolean): Promise<number> {
+    let writes = 0;
+    const write = async (): Promise<void> => {
+      for (; !isOver(writes); writes++) await sendUntilAdmitted(client, PATH.put, encodePutRequest(this.write()));
+    };
+    await Promise.all(Array.from({ length: BURST_WRITERS }, write));
+    return writes;
+  }
+}
+
+/** An open loop: requests go to random members at random times. A failed request also counts in the latencies. */
+export class Traffic {
+  readonly writes = new Latencies();
+  readonly reads = new Latencies();
+  readonly errors: string[] = [];
+  readonly #workload: Workload;
+  readonly #clients: Client[] = [];
+  readonly #pending = new Set<Promise<unknown>>();
+
+  constructor(workload: Workload) {
+    this.#workload = workload;
+  }
+
+  async addMember(port: number): Promise<void> {
+    this.#clients.push(await Client.open(port, undefined, DEADLINE_MS));
+  }
+
+  /** Resolves once `signal` is aborted and every request has ended. */
+  async run(writesPerSecond: number, signal: AbortSignal): Promise<void> {
+    const workload = this.#workload;
+    const arrive = async (perSecond: number, send: () => void): Promise<void> => {
+      for (let dueMs = performance.now(); !signal.aborted;) {
+        send();
+        dueMs -= (1000 * Math.log(1 - workload.random())) / perSecond;
+        const waitMs = dueMs - performance.now();
+        if (waitMs > 0) await sleep(waitMs);
+      }
+    };
+    await Promise.all([
+      arrive(writesPerSecond, () => this.#send(this.writes, (client) => client.put(workload.write()))),
+      arrive(READS_PER_SECOND, () => this.#send(this.reads, (client) => client.range({ key: workload.podKey() }))),
+    ]);
+    await Promise.all(this.#pending);
+    for (const client of this.#clients) client.close();
+  }
+
+  #send(latencies: Latencies, call: (client: Client) => Promise<unknown>): void {
+    const client = this.#clients[Math.floor(this.#workload.random() * this.#clients.length)] as Client;
+    const startMs = performance.now();
+    const request = call(client)
+      .catch((error: unknown) => this.errors.push(messageOf(error)))
+      .finally(() => {
+        latencies.recordMs(performance.now() - startMs);
+        this.#pending.delete(request);
+      });
+    this.#pending.add(request);
+  }
+}
