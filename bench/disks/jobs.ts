@@ -93,6 +93,9 @@ function callOnLeader(use: (client: Client) => Promise<unknown>): Job['run'] {
 }
 
 async function joinLearner(rig: Rig, profile: Profile): Promise<Figures> {
+  // The leader sends a snapshot only once it has dropped the start of its log.
+  const { raftIndex } = await statusOf(await rig.leader());
+  await rig.write(VERSIONS_PER_MEGABYTE * rig.settings.megabytes - raftIndex);
   const [leader, place] = [await rig.leader(), await rig.newPlace('learner')];
   const initialCluster = `${leader.place.initialCluster},${place.initialCluster}`;
   const learner = rig.add({ ...place, initialCluster, isLearner: true });

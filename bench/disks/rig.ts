@@ -7,12 +7,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '#core/base/assert.ts';
 import { Cluster, type MemberStatus } from '../../test/support/cluster.ts';
 import { Client } from '../load/client.ts';
-import { preload } from '../load/preload.ts';
 import { filesBelow } from '../servers/proc.ts';
 import { type MemberPlace, newPlace, Server, type ServerSpec } from '../servers/server.ts';
 import { compile, Device } from './device.ts';
 import { INSTANT, type Profile } from './profiles.ts';
-import { POD_BYTES, PODS, Traffic, Workload } from './traffic.ts';
+import { POD_BYTES, Traffic, Workload } from './traffic.ts';
 import type { Figures } from './verdicts.ts';
 
 /** No scheduled scrub may fall into another job's measurement. */
@@ -77,7 +76,7 @@ export class Rig extends Cluster<Member> {
     const members = places.map((place) => this.add({ ...place, initialCluster }));
     await Promise.all(members.map((member) => this.start(member)));
     const { port } = (await this.leader()).place;
-    await preload(port, { keys: PODS, count: this.pods, valueBytes: POD_BYTES, isScattered: true });
+    await this.workload.fill(port);
   }
 
   newPlace(name: string): Promise<MemberPlace> {

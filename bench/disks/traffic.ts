@@ -4,10 +4,12 @@ import { messageOf } from '#core/base/thrown.ts';
 import { encodePutRequest, type PutRequestInit } from '#core/gen/rpc.ts';
 import { Client, PATH } from '../load/client.ts';
 import { Latencies } from '../load/latencies.ts';
-import { sendUntilAdmitted } from '../load/preload.ts';
-import { KeySpace, seededRandom, valueOf } from '../load/workload.ts';
+import { preload, sendUntilAdmitted } from '../load/preload.ts';
+import { KeySpace, seededRandom, shuffled, valueOf } from '../load/workload.ts';
 
-export const PODS = new KeySpace('/registry/pods/default/web-');
+const POD_PREFIX = '/registry/pods/default/web-';
+const podName = (number: number): string => String(number).padStart(10, '0');
+export const PODS = new KeySpace(POD_PREFIX, podName);
 export const POD_BYTES = 8000;
 const POD_SHARE = 0.3;
 const LEASES = new KeySpace('/registry/leases/kube-node-lease/');
@@ -26,6 +28,13 @@ export class Workload {
 
   constructor(pods: number) {
     this.#pods = pods;
+  }
+
+  /** Writes the pods in random order, so that neighbours in a list are far apart on disk. */
+  fill(port: number): Promise<void> {
+    const order = shuffled(this.#pods, this.random);
+    const keys = new KeySpace(POD_PREFIX, (number) => podName(order[number] as number));
+    return preload(port, { keys, count: this.#pods, valueBytes: POD_BYTES });
   }
 
   podKey(): Uint8Array {

@@ -49,6 +49,8 @@ export class HistogramCell implements Histogram {
   /** Observations per bucket, not cumulative; one more than bounds, for +Inf. */
   readonly counts: Float64Array;
   sum = 0;
+  /** The latest observation. */
+  last = 0;
 
   constructor(bounds: Float64Array) {
     this.bounds = bounds;
@@ -61,6 +63,7 @@ export class HistogramCell implements Histogram {
     while (i < bounds.length && value > (bounds[i] as number)) i++;
     this.counts[i] = (this.counts[i] as number) + 1;
     this.sum += value;
+    this.last = value;
   }
 }
 

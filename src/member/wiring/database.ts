@@ -28,6 +28,9 @@ const FLUSH_BYTES = 512 * 1024;
 /** A compaction's hash reads the entire database. Above this size it is computed only if members compare it. */
 const HASHED_BYTES_MAX = 64 * 1024 ** 2;
 
+/** Above this share of the quota a compaction runs at full speed, because a delay could raise NOSPACE. */
+const PACED_QUOTA_SHARE_MAX = 0.9;
+
 export interface Database {
   readonly flusher: Flusher;
   readonly compactor: Compactor;
@@ -59,8 +62,11 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
       flusher,
       pendingBytes: () => buffer.bytes,
       isShortOfSpace: () => services.volumes?.isNearlyFull === true,
+      needsSpace: () => needsSpaceSoon(services),
       rewriteBytesMax: () => services.volumes?.rewriteBytesMax,
       writes: () => store.totals.puts + store.totals.deletes,
+      lastSyncMs: () => 1000 * metrics.disk.walFsyncDuration.last,
+      lastCommitMs: () => 1000 * metrics.disk.backendCommitDuration.last,
       monotonicMs: () => clock.monotonicMs(),
       metrics: compactionMetrics(metrics, clock),
       pauses: config.compactionPauses,
@@ -100,6 +106,12 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
       seconds: metrics.disk.backendSnapshotDuration,
     }),
   };
+}
+
+function needsSpaceSoon(services: Services): boolean {
+  const { core, limits } = services.server;
+  if (needsSpace(services) || services.volumes?.isNearlyFull === true) return true;
+  return core.quotaUsedBytes() > limits.quotaBytes * PACED_QUOTA_SHARE_MAX;
 }
 
 function needsSpace({ volumes, server }: Services): boolean {

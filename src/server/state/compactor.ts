@@ -3,7 +3,7 @@ import type { RewriteBudget } from '#core/mvcc/compaction.ts';
 import type { Job } from '#core/ports/job.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { Histogram } from '#core/ports/metrics.ts';
-import { CompactionPace } from './compaction-pace.ts';
+import { BATCH_BYTES_MAX, CompactionPace, type CompactionPaceDeps, VERSION_BYTES } from './compaction-pace.ts';
 import type { Flusher } from './flusher.ts';
 import type { RevisionHolds } from './revision-holds.ts';
 import type { JobRunner } from '../job-runner.ts';
@@ -12,7 +12,7 @@ interface BudgetedJob extends Job<unknown> {
   step(units: number, budget?: RewriteBudget): boolean;
 }
 
-export interface CompactorDeps {
+export interface CompactorDeps extends CompactionPaceDeps {
   readonly jobs: JobRunner;
   readonly logger: Logger;
   /** Returns the remaining work of the latest accepted compaction, or undefined if there is none. */
@@ -23,13 +23,12 @@ export interface CompactorDeps {
   readonly flusher: Flusher;
   /** Bytes in the write buffer. */
   readonly pendingBytes: () => number;
+  /** Whether the volume or the quota is nearly used up, so that a delay could raise NOSPACE. */
+  readonly needsSpace?: (() => boolean) | undefined;
   /** Whether the volume is nearly full. */
   readonly isShortOfSpace?: (() => boolean) | undefined;
   /** See VolumeGuard.rewriteBytesMax. */
   readonly rewriteBytesMax?: (() => number | undefined) | undefined;
-  /** How many puts and deletes have been applied so far. */
-  readonly writes: () => number;
-  readonly monotonicMs: () => number;
   readonly metrics?: CompactionMetrics | undefined;
   /** Configured pauses. A compaction yields to requests with or without them. */
   readonly pauses?: CompactionPauses | undefined;
@@ -50,18 +49,17 @@ export interface CompactionMetrics {
   readonly finished: () => void;
 }
 
-/**
- * The batch size of a compaction's commits. It is small because syncing a large commit delays WAL writes on the same
- * disk, and so delays puts. While slow commits let the buffer grow, a batch may grow to half of it.
- */
-const BATCH_BYTES = 256 * 1024;
 /** Each deleted version may rewrite a block, so on a nearly full volume a batch must be small to fit. */
 const SHORT_BATCH_BYTES = 16 * 1024;
+/** Keeps the scan of live rows efficient while a batch is nearly full. */
+const STEP_UNITS_MIN = 8;
 
 export class Compactor {
   readonly #deps: CompactorDeps;
   #waiting: (() => void)[] = [];
   #running = false;
+  /** The pace of the latest compaction. */
+  #pace: CompactionPace | undefined;
   /** Set while the database is being replaced: called when no compaction is under way. */
   #onSuspended: (() => void) | undefined;
 
@@ -76,6 +74,7 @@ export class Compactor {
   /** Starts any pending compaction. Call after one is accepted, and at start-up to resume an unfinished one. */
   kick(): void {
     this.holds.noteCompaction();
+    if (this.#running) this.#pace?.markOverdue();
     if (this.#running || this.#onSuspended !== undefined) return;
     const job = this.#deps.nextJob();
     if (job === undefined) {
@@ -113,11 +112,13 @@ export class Compactor {
     const { jobs, logger, monotonicMs, metrics } = this.#deps;
     const released = this.holds.whenReleased();
     if (released !== undefined) await released;
+    this.#pace = new CompactionPace(this.#deps);
     const flushed = new FlushedJob(
       job,
       this.#deps,
+      this.#pace,
       () => this.#onSuspended !== undefined,
-      () => this.#waiting.length > 0,
+      () => this.#waiting.length > 0 || this.#deps.needsSpace?.() === true,
     );
     const startMs = monotonicMs();
     try {
@@ -158,8 +159,8 @@ class FlushedJob implements Job<undefined> {
   readonly #job: BudgetedJob;
   readonly #deps: CompactorDeps;
   readonly #isCutShort: () => boolean;
-  /** A caller waits for the compaction, so it runs at full speed. */
-  readonly #isAwaited: () => boolean;
+  /** A caller waits for the compaction, or space is short, so it runs at full speed. */
+  readonly #isUrgent: () => boolean;
   readonly #pace: CompactionPace;
   /** Bytes added since this job last requested a flush. */
   #addedBytes = 0;
@@ -174,9 +175,15 @@ class FlushedJob implements Job<undefined> {
    */
   #isAlone = true;
 
-  constructor(job: BudgetedJob, deps: CompactorDeps, isCutShort: () => boolean, isAwaited: () => boolean) {
-    this.#isAwaited = isAwaited;
-    this.#pace = new CompactionPace(deps);
+  constructor(
+    job: BudgetedJob,
+    deps: CompactorDeps,
+    pace: CompactionPace,
+    isCutShort: () => boolean,
+    isUrgent: () => boolean,
+  ) {
+    this.#isUrgent = isUrgent;
+    this.#pace = pace;
     this.#job = job;
     this.#deps = deps;
     this.#isCutShort = isCutShort;
@@ -186,7 +193,7 @@ class FlushedJob implements Job<undefined> {
   /** Whether the job must wait: for a flush, its pace or a configured pause. */
   get mustWait(): boolean {
     if (this.#isCutShort()) return false;
-    if (!this.#isAwaited() && this.#pace.isAhead()) return true;
+    if (!this.#isUrgent() && this.#pace.isAhead()) return true;
     if (this.#isFlushing && this.#deps.rewriteBytesMax?.() !== undefined) return true;
     if (this.#isFlushing && (!this.#isAlone || this.#addedBytes >= this.#batchBytes())) return true;
     return this.#pausedUntilMs > 0 && this.#deps.monotonicMs() < this.#pausedUntilMs;
@@ -198,7 +205,9 @@ class FlushedJob implements Job<undefined> {
     const before = pendingBytes();
     if (before > this.#leftBytes) this.#haveOthersWritten = true;
     const startMs = monotonicMs();
-    const batch = Math.min(units, this.#batchLeft);
+    // The runner sizes a step by its time, which may be that of many small batches.
+    const fitting = Math.max(STEP_UNITS_MIN, Math.ceil((this.#batchBytes() - this.#addedBytes) / VERSION_BYTES));
+    const batch = Math.min(units, fitting, this.#batchLeft);
     const leftBytes = this.#deps.rewriteBytesMax?.();
     this.#budget = leftBytes === undefined ? undefined : (this.#budget ?? { leftBytes });
     const isOver = this.#job.step(batch, this.#budget);
@@ -217,7 +226,10 @@ class FlushedJob implements Job<undefined> {
 
   #batchBytes(): number {
     const { isShortOfSpace, pendingBytes } = this.#deps;
-    return isShortOfSpace?.() === true ? SHORT_BATCH_BYTES : Math.max(BATCH_BYTES, pendingBytes() / 2);
+    if (isShortOfSpace?.() === true) return SHORT_BATCH_BYTES;
+    const bytes = this.#isUrgent() ? BATCH_BYTES_MAX : this.#pace.batchBytes;
+    // While slow commits let the buffer grow, the compaction must keep its share of each.
+    return bytes < BATCH_BYTES_MAX ? bytes : Math.max(bytes, pendingBytes() / 2);
   }
 
   #count(revisions: number): void {
@@ -233,6 +245,7 @@ class FlushedJob implements Job<undefined> {
    * two.
    */
   #flush(): void {
+    const bytes = this.#addedBytes;
     this.#addedBytes = 0;
     this.#budget = undefined;
     this.#isAlone = !this.#haveOthersWritten;
@@ -240,6 +253,7 @@ class FlushedJob implements Job<undefined> {
     this.#isFlushing = true;
     this.#deps.flusher.flush(() => {
       this.#isFlushing = false;
+      this.#pace.committed(bytes);
     });
   }
 

@@ -7,6 +7,8 @@ import { RevisionHolds } from '#server/state/revision-holds.ts';
 import { JobRunner } from '#server/job-runner.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
+const IDLE = { writes: () => 0, lastSyncMs: () => 0, lastCommitMs: () => 0 };
+
 function noHolds(clock: ManualClock): RevisionHolds {
   return new RevisionHolds({ clock, compactRev: () => 0, isShortOfSpace: () => false });
 }
@@ -34,7 +36,7 @@ function durationOf(revisions: number, pauses: CompactionPauses | undefined): nu
     nextJob: () => jobs.shift(),
     flusher: { noteApplied: () => {}, flush: (done: () => void) => done() } as unknown as Flusher,
     pendingBytes: () => 0,
-    writes: () => 0,
+    ...IDLE,
     monotonicMs: () => clock.monotonicMs(),
     pauses,
   });
@@ -74,7 +76,8 @@ test("a compaction prepares its next batch during a commit unless clients write,
     nextJob: () => ({ step, result: () => undefined, close: () => {} }),
     flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
     pendingBytes: () => pendingBytes,
-    writes: () => 0,
+    needsSpace: () => true,
+    ...IDLE,
     monotonicMs: () => clock.monotonicMs(),
   }).kick();
   clock.advance(1000);
@@ -96,18 +99,40 @@ test("a compaction prepares its next batch during a commit unless clients write,
   expect([commits.length, pendingBytes]).toEqual([4, 256 * 1024]);
 });
 
-/** Runs an endless compaction for 10 s at the given write rate. Returns the versions deleted per second. */
-function rateBeside(writesPerSecond: number, isAwaited = false): number {
+interface Disk {
+  readonly syncMs: number;
+  /** What each deleted version adds to a commit. */
+  readonly versionMs: number;
+}
+
+const FAST: Disk = { syncMs: 0.2, versionMs: 0.01 };
+const NETWORK: Disk = { syncMs: 2, versionMs: 0.2 };
+const SLOW: Disk = { syncMs: 10, versionMs: 1.5 };
+
+interface Paced {
+  readonly versionsPerSecond: number;
+  readonly longestCommitMs: number;
+  readonly commitsPerSecond: number;
+  /** The share of the time in which a commit ran. */
+  readonly busyShare: number;
+}
+
+/** Observes 10 s of an endless compaction at the given write rate. */
+function paceOn(disk: Disk, writesPerSecond: number, reason?: 'awaited' | 'space' | 'overdue'): Paced {
   const clock = new ManualClock();
-  let [pendingBytes, versions] = [0, 0];
-  const step = (): boolean => {
-    pendingBytes += 100 * 400;
-    versions += 100;
+  let [pendingBytes, versions, lastCommitMs, busyUntilMs] = [0, 0, 0, 0];
+  let commitsMs: number[] = [];
+  const step = (units: number): boolean => {
+    pendingBytes += units * 400;
+    versions += units;
     return false;
   };
   const flush = (done: () => void): void => {
+    lastCommitMs = 4 * disk.syncMs + (pendingBytes / 400) * disk.versionMs;
+    busyUntilMs = clock.nowMs + lastCommitMs;
+    commitsMs.push(lastCommitMs);
     pendingBytes = 0;
-    clock.after(10, done);
+    clock.after(lastCommitMs, done);
   };
   const compactor = new Compactor({
     jobs: new JobRunner(clock),
@@ -116,25 +141,59 @@ function rateBeside(writesPerSecond: number, isAwaited = false): number {
     nextJob: () => ({ step, result: () => undefined, close: () => {} }),
     flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
     pendingBytes: () => pendingBytes,
+    needsSpace: () => reason === 'space',
     writes: () => Math.floor((clock.nowMs * writesPerSecond) / 1000),
+    // A sync waits behind the running commit.
+    lastSyncMs: () => disk.syncMs + (clock.nowMs <= busyUntilMs ? lastCommitMs : 0),
+    lastCommitMs: () => lastCommitMs,
     monotonicMs: () => clock.monotonicMs(),
   });
-  if (isAwaited) void compactor.whenDone();
-  else compactor.kick();
-  clock.advance(1000);
-  versions = 0;
-  for (let i = 0; i < 10_000; i++) clock.advance(1);
-  return versions / 10;
+  compactor.kick();
+  if (reason === 'awaited') void compactor.whenDone();
+  if (reason === 'overdue') compactor.kick();
+  clock.advance(4000);
+  [versions, commitsMs] = [0, []];
+  clock.advance(10_000);
+  return {
+    versionsPerSecond: versions / 10,
+    longestCommitMs: Math.max(...commitsMs),
+    commitsPerSecond: commitsMs.length / 10,
+    busyShare: commitsMs.reduce((sum, ms) => sum + ms) / 10_000,
+  };
 }
 
-test('under write load, a compaction deletes versions at 1.25 times the write rate, but at least 1,500 per second', () => {
-  expect(rateBeside(10_000) / 12_500).toBeCloseTo(1, 1);
-  expect(rateBeside(500) / 1500).toBeCloseTo(1, 1);
+test('on a fast disk, a compaction deletes versions at 1.25 times the write rate, but at least 1,500 per second', () => {
+  expect(paceOn(FAST, 10_000).versionsPerSecond / 12_500).toBeCloseTo(1, 1);
+  expect(paceOn(FAST, 500).versionsPerSecond / 1500).toBeCloseTo(1, 1);
+  expect(paceOn(FAST, 30).commitsPerSecond).toBeLessThan(3);
 });
 
-test('a compaction runs at full speed if no client writes, or if a caller waits for it', () => {
-  expect(rateBeside(0)).toBeGreaterThan(50_000);
-  expect(rateBeside(500, true)).toBeGreaterThan(50_000);
+test.each([
+  [NETWORK, 30],
+  [SLOW, 30],
+  [SLOW, 1],
+])('on the disk %o at %i writes/s, a compaction commits briefly, for about half of the time', (disk, writes) => {
+  const { longestCommitMs, busyShare } = paceOn(disk, writes);
+  expect(longestCommitMs).toBeLessThan(12 * disk.syncMs);
+  expect(busyShare).toBeGreaterThan(0.4);
+  expect(busyShare).toBeLessThan(0.55);
+});
+
+test('on a slow disk, a compaction follows the write rate, in batches that grow with it', () => {
+  const { versionsPerSecond, commitsPerSecond } = paceOn(SLOW, 400);
+  expect(versionsPerSecond).toBeGreaterThan(1.2 * 400);
+  expect(commitsPerSecond).toBeLessThan(3);
+});
+
+test('a compaction stops yielding to a slow disk once the next one is accepted', () => {
+  expect(paceOn(SLOW, 30, 'overdue').busyShare).toBeGreaterThan(0.9);
+});
+
+test('a compaction runs at full speed if no client writes, if a caller waits for it, or if space is short', () => {
+  for (const [writes, reason] of [[0], [30, 'awaited'], [30, 'space']] as const) {
+    expect(paceOn(FAST, writes, reason).versionsPerSecond).toBeGreaterThan(50_000);
+    expect(paceOn(SLOW, writes, reason).versionsPerSecond).toBeGreaterThan(550);
+  }
 });
 
 test('on a nearly full volume a compaction commits in small batches', () => {
@@ -159,7 +218,7 @@ test('on a nearly full volume a compaction commits in small batches', () => {
     flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
     pendingBytes: () => pendingBytes,
     isShortOfSpace: () => true,
-    writes: () => 0,
+    ...IDLE,
     monotonicMs: () => clock.monotonicMs(),
   }).kick();
   clock.advance(1000);

@@ -45,6 +45,8 @@ export class ChunkedRig {
     flusher: { noteApplied: () => {}, flush: (done: () => void) => done() } as unknown as Flusher,
     pendingBytes: () => 0,
     writes: () => 0,
+    lastSyncMs: () => 0,
+    lastCommitMs: () => 0,
     monotonicMs: () => this.clock.monotonicMs(),
   });
 
