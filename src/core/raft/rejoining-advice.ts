@@ -15,9 +15,7 @@ export const FORCE_NEW_CLUSTER =
   'That loses the writes that it lacks, and reuses their revisions, so restart every client that watches';
 
 /** For an unknown kind of installation. */
-export const ANY_WAY_OUT =
-  `${FORCE_NEW_CLUSTER}. After \`quorate init\` or \`adopt\`, use \`quorate recover\` instead; ` +
-  'under Helm, restore the backup';
+export const ANY_WAY_OUT = `use \`quorate recover\` on a cluster from \`quorate init\` or \`adopt\`, or restore the backup under Helm. Otherwise ${FORCE_NEW_CLUSTER}`;
 
 export function rejoiningAdvice(wayOut: string): string {
   return `start or reconnect the other voters; if they are lost, or all run and none serves, ${wayOut}`;

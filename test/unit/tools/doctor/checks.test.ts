@@ -347,7 +347,7 @@ describe('members that are down', () => {
   });
 
   test.each([
-    ['an unknown installation', undefined, /--force-new-cluster\. That loses the writes.*After `quorate init`.*Helm/],
+    ['an unknown installation', undefined, /`quorate init`.*Helm.*--force-new-cluster\. That loses the writes/],
     ["a machine without the CA's key", false, /--ca-key.*--force-new-cluster\. That loses the writes/],
     ["a machine with the CA's key", true, /^(?!.*force-new-cluster).*quorate recover DIR.*would lose/],
   ])('get the way out of a quorum loss that works on %s', (_, canRecover, advice) => {
