@@ -105,9 +105,9 @@ describeTargets('lock service', (target) => {
     const { ID } = await client.leaseGrant({ TTL: 60 });
     const second = lock(name, ID);
     await expect.poll(async () => (await client.range(under(name))).count).toBe(2n);
-    await client.leaseRevoke(ID);
-    // Registered before the unlock, because the waiter's response may arrive before the unlock's.
+    // Registered first, because the waiter's response may arrive before that of the revocation.
     const refused = expectStatus(second, Status.Unknown, 'mutex: session is expired');
+    await client.leaseRevoke(ID);
     if (target().kind === 'quorate') await refused;
     await unlock(first.key);
     await refused;
