@@ -237,6 +237,8 @@ export interface StoredBackend extends Backend {
   onDamage?: ((error: DamagedDataError) => void) | undefined;
   /** Identifies the format of this backend's images. A backend with the same value can open them. */
   readonly imageForm: string;
+  /** The final size of the copy of a running defragmentation. 0: there is none. */
+  copyBytes?(): number;
   /** Loads a cold file into the page cache in the background, if it fits. Not while a commit is under way. */
   warmUp?(done: (readBytes: number) => void): void;
   /** Not while a commit is under way. */

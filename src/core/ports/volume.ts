@@ -9,3 +9,8 @@ export interface VolumeSpace {
 
 /** Returns the current figures; undefined if the system does not report them. */
 export type StatVolume = () => VolumeSpace | undefined;
+
+/** The free space that a defragmentation's copy leaves to the WAL: half of VolumeGuard's base reserve. */
+export function copyFloorBytes({ totalBytes }: VolumeSpace): number {
+  return Math.min(totalBytes / 40, 64 * 1024 ** 2);
+}

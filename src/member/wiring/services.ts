@@ -14,6 +14,7 @@ import { JobRunner } from '#server/job-runner.ts';
 import { BackgroundTasks } from '#server/background/background-tasks.ts';
 import { LeaseApi } from '#server/api/lease-api.ts';
 import { SimpleTokenProvider, type TokenProvider } from '#server/callers/token-provider.ts';
+import { withCopyCredit } from '#server/state/copy-credit.ts';
 import { RangeGate } from '#server/state/range-gate.ts';
 import { VolumeGuard } from '#server/state/volume-guard.ts';
 import { WorkerHistory } from '#server/state/worker-history.ts';
@@ -208,10 +209,12 @@ function volumeGuard(
   if (volume === undefined) return undefined;
   // A WAL beside the database is taken to be on the same volume.
   const dirs = dirname(walDir) === dirname(databaseDir) ? [databaseDir] : [databaseDir, walDir];
+  const copyBytes = (): number => backend.copyBytes?.() ?? 0;
+  const database = withCopyCredit(() => volume(databaseDir), copyBytes, clock);
   return new VolumeGuard({
     clock,
     logger,
-    volumes: new Map(dirs.map((dir): [string, StatVolume] => [dir, () => volume(dir)])),
+    volumes: new Map(dirs.map((dir): [string, StatVolume] => [dir, dir === databaseDir ? database : () => volume(dir)])),
     pendingBytes: () => buffer.bytes + buffer.flushingBytes,
     liveKeys: () => store.liveKeys(),
     fileBytes: () => backend.sizeBytes(),

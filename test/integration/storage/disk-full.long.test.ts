@@ -1,8 +1,9 @@
 import { spawnSync } from 'node:child_process';
-import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, truncateSync, writeFileSync, writeSync } from 'node:fs';
+import { appendFileSync, closeSync, mkdirSync, mkdtempSync, openSync, rmSync, statfsSync, truncateSync, writeFileSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it, type TestContext } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, it, onTestFinished, type TestContext } from 'vitest';
 import { http } from '../../support/http.ts';
 import { lacks, need } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
@@ -262,3 +263,32 @@ it.each(['goes on', 'is killed and starts again'])(
     await server.stop();
   },
 );
+
+it('a defragmentation on a tight volume refuses no write, and fails if its copy does not fit', async () => {
+  const MIB = 1024 ** 2;
+  expect(mount('-o', `remount,size=${200 * MIB}`, dir).ok).toBe(true);
+  const server = await startQuorate({ dataDir: join(dir, 'data') });
+  const client = new RawClient(server.endpoint);
+  onTestFinished(async () => {
+    client.close();
+    await server.stop();
+  });
+  for (let i = 0; i < 40; i++) await client.put({ key: `large/${i}`, value: Buffer.alloc(MIB) });
+  const { header } = await client.put({ key: 'small', value: 'x' });
+  await client.compact({ revision: header.revision, physical: true });
+  const leaveFree = (mib: number): void => {
+    const { bavail, bsize } = statfsSync(dir);
+    appendFileSync(join(dir, 'filler'), Buffer.alloc(Math.max(0, bavail * bsize - mib * MIB)));
+  };
+  // The copy then reaches into the reserve of 10 MiB.
+  leaveFree(49);
+  const defragmenting = client.defragment({ timeoutMs: 60_000 }).then(() => true);
+  while (!(await Promise.race([defragmenting, sleep(5, false)]))) await client.put({ key: 'small', value: 'x' });
+  expect((await client.alarm({})).alarms).toEqual([]);
+
+  // The former file is freed in the background.
+  await expect.poll(() => statfsSync(dir).bavail * statfsSync(dir).bsize).toBeGreaterThan(40 * MIB);
+  leaveFree(30);
+  await expect(client.defragment()).rejects.toThrow('no space for the copy');
+  await client.put({ key: 'small', value: 'x' });
+});

@@ -130,6 +130,10 @@ export class Database implements StoredBackend {
     return this.file.abortDefragment?.() ?? false;
   }
 
+  copyBytes(): number {
+    return this.file.copyBytes?.() ?? 0;
+  }
+
   sizeBytes(): number {
     return this.file.sizeBytes();
   }

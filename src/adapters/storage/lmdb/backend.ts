@@ -143,6 +143,10 @@ export class LmdbBackend implements StoredBackend {
     return true;
   }
 
+  copyBytes(): number {
+    return this.#rewriting === undefined ? 0 : this.sizeInUseBytes();
+  }
+
   replaceBy(path: string, done: (error: Error | undefined) => void): void {
     this.#start('defragmenting');
     adoptDataFile(path, this.#options, (error, adopted) => {

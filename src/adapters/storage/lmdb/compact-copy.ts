@@ -3,7 +3,7 @@
  * two synchronous writes for each large value.
  */
 import { type FileHandle, open } from 'node:fs/promises';
-import type { VolumeSpace } from '#core/ports/volume.ts';
+import { copyFloorBytes, type VolumeSpace } from '#core/ports/volume.ts';
 import { packedMetaPages, readCheckedCommit } from './meta-pages.ts';
 import { FILE_MODE } from './open-check.ts';
 import { PackedPages } from './packed-pages.ts';
@@ -12,9 +12,6 @@ import { META_PAGES } from './page-format.ts';
 const MIB = 1024 ** 2;
 /** A write to the WAL may queue behind this much. Twice as much of the page cache may be dirty. */
 const SYNC_BYTES = 4 * MIB;
-/** The copy leaves half of the volume's reserve to the WAL (volume-guard.ts). */
-const KEPT_SHARE = 0.025;
-const KEPT_BYTES_MAX = 64 * MIB;
 
 /** It can be sent to another thread. */
 export interface CopyTask {
@@ -70,7 +67,7 @@ export async function copyCompact(
 function requireSpace(space: VolumeSpace | undefined, usedBytes: number, writtenBytes: number): void {
   if (space === undefined) return;
   // A small copy is over soon, and may be the only way to free a full volume.
-  const neededBytes = usedBytes + Math.min(usedBytes, space.totalBytes * KEPT_SHARE, KEPT_BYTES_MAX);
+  const neededBytes = usedBytes + Math.min(usedBytes, copyFloorBytes(space));
   const freeBytes = space.freeBytes + writtenBytes;
   if (freeBytes >= neededBytes) return;
   throw new Error(
