@@ -214,7 +214,9 @@ function volumeGuard(
   return new VolumeGuard({
     clock,
     logger,
-    volumes: new Map(dirs.map((dir): [string, StatVolume] => [dir, dir === databaseDir ? database : () => volume(dir)])),
+    volumes: new Map(
+      dirs.map((dir): [string, StatVolume] => [dir, dir === databaseDir ? database : () => volume(dir)]),
+    ),
     pendingBytes: () => buffer.bytes + buffer.flushingBytes,
     liveKeys: () => store.liveKeys(),
     fileBytes: () => backend.sizeBytes(),

@@ -10,9 +10,10 @@ import type { Logger } from '#core/ports/logger.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Readers } from './readers.ts';
 
-/** On a reader thread, a cold range only competes with the warm-up for the disk. */
-const WAIT_MS_MAX = 2000;
-const WAIT_MS_MAX_WITHOUT_READERS = 15_000;
+/** A cold range on a reader thread blocks no write, and advances while the warm-up does. */
+const WAIT_MS_MAX_WITH_READERS = 2000;
+/** Counted from the start of the warm-up, so that the waits of a list's pages do not add up. */
+const WARM_UP_WAIT_MS_MAX = 15_000;
 /** The rest of the time until the client's deadline remains for the read. */
 const DEADLINE_SHARE = 1 / 2;
 
@@ -22,6 +23,7 @@ export class RangeGate {
   /** Each ends its wait if it no longer has a reason for it. */
   readonly #waiters = new Set<() => void>();
   #isWarming = false;
+  #awaitedUntilMs = -Infinity;
 
   constructor(clock: Clock, readers: Pick<Readers, 'starting'> | undefined) {
     this.#clock = clock;
@@ -31,6 +33,7 @@ export class RangeGate {
   /** Call once, before the first commit. */
   warmUp(backend: Pick<StoredBackend, 'warmUp'>, logger: Logger): void {
     const startMs = this.#clock.monotonicMs();
+    this.#awaitedUntilMs = startMs + WARM_UP_WAIT_MS_MAX;
     this.#isWarming = backend.warmUp !== undefined;
     backend.warmUp?.((bytes) => {
       const took = `${Math.round(this.#clock.monotonicMs() - startMs)}ms`;
@@ -46,10 +49,12 @@ export class RangeGate {
   /** undefined: the range may begin at once. */
   wait(caller: Caller, awaitsWarmUp: boolean): Promise<void> | undefined {
     let starting = this.#readers?.starting?.();
-    const isOpen = (): boolean => starting === undefined && !(awaitsWarmUp && this.#isWarming);
+    const nowMs = this.#clock.monotonicMs();
+    const warmUpMs = awaitsWarmUp ? this.#awaitedUntilMs - nowMs : 0;
+    const isOpen = (): boolean => starting === undefined && !(warmUpMs > 0 && this.#isWarming);
     if (isOpen()) return undefined;
-    const leftMs = Math.max(0, (caller.deadlineMs ?? Infinity) - this.#clock.monotonicMs());
-    const limitMs = this.#readers === undefined ? WAIT_MS_MAX_WITHOUT_READERS : WAIT_MS_MAX;
+    const leftMs = Math.max(0, (caller.deadlineMs ?? Infinity) - nowMs);
+    const limitMs = this.#readers === undefined ? warmUpMs : WAIT_MS_MAX_WITH_READERS;
     return new Promise((resolve) => {
       const end = (): void => {
         cancelTimer();

@@ -5,7 +5,11 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 test('only the space that a copy has taken counts as free, and only while the WAL has some', () => {
   const clock = new ManualClock();
   let now = { freeBytes: 0, copyBytes: 0 };
-  const statVolume = withCopyCredit(() => ({ totalBytes: 1000, freeBytes: now.freeBytes }), () => now.copyBytes, clock);
+  const statVolume = withCopyCredit(
+    () => ({ totalBytes: 1000, freeBytes: now.freeBytes }),
+    () => now.copyBytes,
+    clock,
+  );
   const after = (ms: number, freeBytes: number, copyBytes: number): number | undefined => {
     clock.advance(ms);
     now = { freeBytes, copyBytes };

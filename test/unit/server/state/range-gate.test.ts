@@ -34,16 +34,23 @@ test('nothing waits on a warm member whose thread runs', () => {
 });
 
 test.each([
-  { hasReaders: true, timeoutMs: Infinity, waitMs: 2000 },
-  { hasReaders: false, timeoutMs: Infinity, waitMs: 15_000 },
-  { hasReaders: false, timeoutMs: 5000, waitMs: 2500 },
-])('the wait is bounded: %o', async ({ hasReaders, timeoutMs, waitMs }) => {
+  { hasReaders: true, atMs: 0, timeoutMs: Infinity, waitMs: 2000 },
+  { hasReaders: false, atMs: 5000, timeoutMs: Infinity, waitMs: 10_000 },
+  { hasReaders: false, atMs: 0, timeoutMs: 5000, waitMs: 2500 },
+])('the wait is bounded: %o', async ({ hasReaders, atMs, timeoutMs, waitMs }) => {
   const { gate, clock } = warming(hasReaders ? () => new Promise(() => {}) : undefined);
+  clock.advance(atMs);
   const wait = gate.wait({ ...SELF, deadlineMs: clock.monotonicMs() + timeoutMs }, true);
   clock.advance(waitMs - 1);
   expect(await isOver(wait)).toBe(false);
   clock.advance(1);
   expect(await isOver(wait)).toBe(true);
+});
+
+test('nothing waits for a warm-up that has run for long', () => {
+  const { gate, clock } = warming();
+  clock.advance(15_000);
+  expect(gate.wait(SELF, true)).toBeUndefined();
 });
 
 test('a cancelled caller stops waiting', async () => {
