@@ -18,8 +18,11 @@ export function findDataDir(name: string, container: Container): string | undefi
   const used = paths.filter((path) => container.hasData(path));
   if (used.length > 1)
     throw new Error(`there is data in ${used.join(' and in ')}: set ETCD_DATA_DIR to the one to serve`);
-  const volumes = container.mountPoints();
-  return used[0] ?? paths.find((path) => volumes.some((volume) => `${path}/`.startsWith(`${volume}/`)));
+  return used[0] ?? paths.find((path) => isOnVolume(path, container));
+}
+
+export function isOnVolume(path: string, container: Container): boolean {
+  return container.mountPoints().some((volume) => `${path}/`.startsWith(`${volume}/`));
 }
 
 /** The default paths with data, if the member's own directory has none. */

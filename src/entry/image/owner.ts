@@ -1,6 +1,6 @@
 /** Bitnami's image runs as user 1001, and could not read files that root has created. So root becomes the data's owner. */
 import { chownSync, mkdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { messageOf } from '#core/base/thrown.ts';
 import { MEMBER_DIR } from '#member/bootstrap/directory/data-directory.ts';
 
@@ -12,7 +12,8 @@ const IMAGE_UIDS: readonly number[] = [BITNAMI_UID, 65532];
 export function becomeOwner(dataDir: string, isBitnami: boolean): boolean {
   if (process.geteuid?.() !== 0) return false;
   const data = statSync(join(dataDir, MEMBER_DIR), { throwIfNoEntry: false });
-  if (data === undefined && !(isBitnami && createForBitnami(dataDir))) return false;
+  if (data === undefined && !(isBitnami && resolve(dataDir).startsWith('/bitnami/') && createForBitnami(dataDir)))
+    return false;
   const { uid, gid } = data ?? statSync(dataDir);
   if (uid === 0 || !(isBitnami || IMAGE_UIDS.includes(uid))) return false;
   try {

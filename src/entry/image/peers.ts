@@ -1,7 +1,7 @@
-/** What the drop-in image asks its peers before quorate first runs on a volume. A silent peer changes nothing. */
+/** What the drop-in image asks its peers before quorate first runs on a volume. */
 import { join } from 'node:path';
 import { EMPTY } from '#core/base/bytes.ts';
-import { codeOf } from '#core/base/thrown.ts';
+import { codeOf, messageOf } from '#core/base/thrown.ts';
 import { fixedRelease } from '#core/membership/etcd-releases.ts';
 import type { Member } from '#core/membership/member.ts';
 import { sleep } from '#server/sleep.ts';
@@ -31,8 +31,8 @@ export interface Peer {
   readonly members: readonly Member[];
 }
 
-/** Resolves to the other initial members that respond. */
-export async function askPeers(config: ServerConfig): Promise<Peer[]> {
+/** Resolves to the other initial members that respond. With `isStrict`, rejects if one may run and does not respond. */
+export async function askPeers(config: ServerConfig, isStrict: boolean): Promise<Peer[]> {
   const urls = config.initialCluster.flatMap(({ name, peerURLs }) => (name === config.name ? [] : peerURLs));
   if (urls.length === 0) return [];
   const [clock, names] = [new NodeClock(), new NameLookup()];
@@ -53,7 +53,15 @@ export async function askPeers(config: ServerConfig): Promise<Peer[]> {
         { url, etcdVersion: newest === undefined ? server : undefined, members: parseMembers(await get('/members')) },
       ];
     } catch (error) {
-      if (tries === 1 || ABSENT.has(codeOf(error))) return [];
+      if (ABSENT.has(codeOf(error))) return [];
+      if (tries === 1) {
+        if (!isStrict || codeOf(error) === 'EHOSTUNREACH') return [];
+        throw new Error(
+          `cannot learn the etcd version of ${url} (${messageOf(error)}), and an old one can diverge from quorate while ` +
+            'authentication is on. The data is unchanged: start again once that member responds or has stopped',
+          { cause: error },
+        );
+      }
       await sleep(clock, RETRY_MS);
       return ask(url, tries - 1);
     }

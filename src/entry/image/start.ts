@@ -64,7 +64,7 @@ async function fitToPeers(config: ServerConfig, isBitnami: boolean): Promise<Ser
   const { askPeers, checkMix, hasStoredAuth, mustJoin } = await import('./peers.ts');
   const hasAuth = config.auth.rootPasswordFile !== undefined || (isEtcds && hasStoredAuth(directory));
   const mayJoin = isBitnami && !state.hasWal;
-  const peers = hasAuth || mayJoin ? await askPeers(config) : [];
+  const peers = hasAuth || mayJoin ? await askPeers(config, hasAuth && isEtcds) : [];
   if (hasAuth) checkMix(peers);
   return mayJoin && mustJoin(config.name, peers) ? { ...config, initialClusterState: 'existing' } : config;
 }

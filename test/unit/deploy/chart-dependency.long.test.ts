@@ -243,6 +243,7 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
 
   test.each([
     [{ auth: { rbac: { create: true } } }, /rbac/],
+    [{ networkPolicy: { enabled: true, clientFrom: [] } }, /clientFrom/],
     [{ auth: { rbac: { rootPassword: 'a' } } }, /rbac has no effect/],
     [{ auth: { secretname: 'a' } }, /secretname/],
     [{ auth: { client: { secureTransport: true } } }, /set tls.secretName/],

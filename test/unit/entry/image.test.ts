@@ -1,9 +1,11 @@
 /** What the image's entry point makes of settings for etcd's and Bitnami's images. */
-import { describe, expect, test } from 'vitest';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { parseCommandLine, type CommandLine } from '#adapters/config/command-line.ts';
 import type { Environment } from '#adapters/config/environment.ts';
 import type { Container } from '../../../src/entry/image/container.ts';
-import { checkMix, mustJoin, type Peer } from '../../../src/entry/image/peers.ts';
+import { askPeers, checkMix, mustJoin, type Peer } from '../../../src/entry/image/peers.ts';
 import { ignoredSettings, planDropIn } from '../../../src/entry/image/plan.ts';
 
 const BITNAMI = '/bitnami/etcd/data';
@@ -60,6 +62,7 @@ describe('the drop-in target', () => {
     [{ data: [BITNAMI, ETCD] }, `${BITNAMI} and in ${ETCD}`],
     [{ env: { ETCD_DATA_DIR: '/d' }, data: [BITNAMI] }, `${BITNAMI} has data`],
     [{ env: { ETCD_CONFIG_FILE: YAML }, files: { [YAML]: 'name: a' }, data: [BITNAMI] }, `${BITNAMI} has data`],
+    [{ env: { ETCD_CONFIG_FILE: YAML }, files: { [YAML]: 'name: a' }, mounts: ['/bitnami/etcd'] }, 'on no volume'],
     [{ files: { [YAML]: '' } }, 'etcd.yaml exists'],
     [{ env: { ETCD_CFG_CLIENT_CERT_AUTH: 'true' } }, 'ETCD_CFG_CLIENT_CERT_AUTH'],
     [{ env: { ALLOW_NONE_AUTHENTICATION: 'no' } }, 'ALLOW_NONE_AUTHENTICATION'],
@@ -85,6 +88,15 @@ describe('the drop-in target', () => {
     const peer = (etcdVersion?: string): Peer => ({ url: 'http://b:2380', etcdVersion, members: [] });
     checkMix([peer(), peer('3.5.36')]);
     expect(() => checkMix([peer(), peer('3.6.4')])).toThrow(/runs etcd 3.6.4.*stop all members.*3.6.14/);
+  });
+
+  test('with authentication, does not take a peer that rejects it for a stopped one', async () => {
+    const peer = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+    onTestFinished(() => void peer.close());
+    await once(peer, 'listening');
+    const url = `http://127.0.0.1:${(peer.address() as AddressInfo).port}`;
+    const { config } = start({ args: [`--initial-cluster=default=http://localhost:2380,b=${url}`] });
+    await expect(askPeers(config, true)).rejects.toThrow(`cannot learn the etcd version of ${url}`);
   });
 
   test.each([
