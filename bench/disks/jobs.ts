@@ -3,10 +3,11 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { encodeJsonMessage, USAGE_REPORT_PATH } from '#adapters/rpc/services/usage-service.ts';
+import { decodeJsonMessage, encodeJsonMessage, USAGE_REPORT_PATH } from '#adapters/rpc/services/usage-service.ts';
 import { must } from '#core/base/assert.ts';
 import { EMPTY } from '#core/base/bytes.ts';
 import * as rpc from '#core/gen/rpc.ts';
+import type { UsageReport } from '#core/ports/usage-report.ts';
 import { CallError, type Client, PATH } from '../load/client.ts';
 import { peerUrlOf } from '../servers/server.ts';
 import type { Profile } from './profiles.ts';
@@ -24,7 +25,7 @@ const COMPACTED = 'finished scheduled compaction';
 
 export interface Job {
   readonly goal: Goal;
-  /** etcd has no such job. */
+  /** It needs a feature that etcd lacks. */
   readonly isOwn?: boolean;
   readonly run: (rig: Rig, profile: Profile) => Promise<Figures>;
 }
@@ -41,7 +42,7 @@ export const JOBS = {
   join: { goal: 'duration', run: joinLearner },
   backup: { goal: 'latency', isOwn: true, run: backup },
   'cold-start': { goal: 'duration', run: coldStart },
-  growth: { goal: 'size', run: growth },
+  growth: { goal: 'size', isOwn: true, run: growth },
 } as const satisfies Record<string, Job>;
 
 export type JobName = keyof typeof JOBS;
@@ -171,16 +172,20 @@ async function growth(rig: Rig, profile: Profile): Promise<Figures> {
   await finished();
   const [{ seconds }, writesPerSecond] = [rig.settings, Math.ceil(capacity / 2)];
   const usedBytes: number[] = [];
+  const fileBytes: number[] = [];
   const compactOften = async (): Promise<void> => {
     for (let i = 0; i < COMPACTIONS; i++) {
       await Promise.all([compact(leader, false), sleep(1000 * seconds)]);
-      usedBytes.push((await statusOf(leader)).dbSizeInUse);
+      // dbSizeInUse includes the index journal, whose cycle is longer than this job.
+      const report = decodeJsonMessage(await call(leader, USAGE_REPORT_PATH, EMPTY)) as UsageReport;
+      usedBytes.push(must(report.database, "the database's usage").usedBytes);
+      fileBytes.push((await statusOf(leader)).dbSize);
     }
   };
   await warmUp(rig);
   const figures = await rig.measure(profile, leader, compactOften, writesPerSecond);
   const share = retainedShare(usedBytes, writesPerSecond * seconds * MEAN_WRITE_BYTES);
-  return { ...figures, growth: { writesPerSecond, usedBytes, share } };
+  return { ...figures, growth: { writesPerSecond, usedBytes, fileBytes, share } };
 }
 
 function warmUp(rig: Rig): Promise<void> {

@@ -15,6 +15,15 @@ export interface Percentiles {
   readonly p99: number;
 }
 
+export interface Growth {
+  readonly writesPerSecond: number;
+  /** At the end of each compaction's interval: the live values and their history, and the file. */
+  readonly usedBytes: readonly number[];
+  readonly fileBytes: readonly number[];
+  /** See retainedShare(). */
+  readonly share: number;
+}
+
 export interface Figures {
   readonly seconds: number;
   readonly writeMs: Percentiles;
@@ -23,8 +32,7 @@ export interface Figures {
   /** One for each failed request. */
   readonly errors: readonly string[];
   readonly elections: number;
-  /** `share`: see retainedShare(). */
-  readonly growth?: { readonly writesPerSecond: number; readonly usedBytes: readonly number[]; readonly share: number };
+  readonly growth?: Growth;
 }
 
 export interface Row extends Figures {
@@ -59,7 +67,8 @@ export function verdictsOf(row: Row, all: readonly Row[]): Verdict[] {
     const etcd = others.find(({ server, job }) => server === 'etcd' && job === row.job);
     verdicts.push(compare(goal, row.seconds, etcd?.seconds, DURATION_FACTOR_MAX, "etcd's time"));
   } else if (growth !== undefined) {
-    const sizes = growth.usedBytes.map((bytes) => Math.round(bytes / 1e6)).join(' ');
+    const list = (all: readonly number[]): string => all.map((bytes) => (bytes / 1e6).toFixed(1)).join(' ');
+    const sizes = `data ${list(growth.usedBytes)} MB, file ${list(growth.fileBytes)}`;
     verdicts.push(
       verdict(goal, growth.share <= RETAINED_SHARE_MAX, `${sizes} MB at ${growth.writesPerSecond} writes/s`),
     );

@@ -42,7 +42,10 @@ test("an awaited job is judged by etcd's time for that job", () => {
 
 test('a database may vary in size, but must not keep growing', () => {
   const judge = (usedBytes: number[]): string | undefined =>
-    resultOf({ goal: 'size', growth: { writesPerSecond: 1, usedBytes, share: retainedShare(usedBytes, 10) } });
+    resultOf({
+      goal: 'size',
+      growth: { writesPerSecond: 1, usedBytes, fileBytes: [], share: retainedShare(usedBytes, 10) },
+    });
   expect(judge([500, 510, 505, 511, 504, 510])).toBe('ok');
   expect(judge([500, 502, 504, 506, 508, 510])).toBe('FAILED');
 });
