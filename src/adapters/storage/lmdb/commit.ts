@@ -3,7 +3,8 @@ import { assert } from '#core/base/assert.ts';
 import type { Batch, Operations, Table } from '#core/mvcc/backend.ts';
 import type { TimeBudget } from '#core/ports/time-budget.ts';
 import type { Environment } from './environment.ts';
-import { LongKeyWriter, isLongKey, nextNodeId } from './long-keys.ts';
+import { LongKeyWriter, nextNodeId } from './long-key-writer.ts';
+import { isLongKey } from './long-keys.ts';
 import { WriteInstructions } from './native/write-instructions.ts';
 
 /**

@@ -2,7 +2,7 @@
 import { assert } from '#core/base/assert.ts';
 import { EMPTY, compareBytes, concatBytes, equalBytes } from '#core/base/bytes.ts';
 import type { ValueVisitor, Cursor, Table } from '#core/mvcc/backend.ts';
-import { LONG_KEYS } from './environment.ts';
+import { LONG_KEYS } from './page-format.ts';
 import { CHUNK_BYTES, isLongKey, nodeOf } from './long-keys.ts';
 import type { StoredCursor, StoredRows } from './stored-rows.ts';
 

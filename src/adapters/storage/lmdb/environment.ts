@@ -26,10 +26,8 @@ import { checkMapping } from './native/mapping-check.ts';
 import { WriteInstructions } from './native/write-instructions.ts';
 import { FILE_MODE, READERS_MAX, checkOpen, openReadWrite, withPath } from './open-check.ts';
 import { freeRuns } from './page-audit.ts';
-import { META_PAGES } from './page-format.ts';
+import { LONG_KEYS, META_PAGES } from './page-format.ts';
 
-/** Where the parts of keys that are too long for LMDB live; see long-keys.ts. */
-export const LONG_KEYS = 'longKeys';
 export type StoredTable = Table | typeof LONG_KEYS;
 const STORED_TABLES: readonly StoredTable[] = [...ALL_TABLES, LONG_KEYS];
 

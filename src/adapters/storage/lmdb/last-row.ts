@@ -1,7 +1,7 @@
 /** Finds the last row before a key, reassembling long keys; see long-keys.ts. */
 import { EMPTY, concatBytes, prefixEnd } from '#core/base/bytes.ts';
 import type { Table } from '#core/mvcc/backend.ts';
-import { LONG_KEYS } from './environment.ts';
+import { LONG_KEYS } from './page-format.ts';
 import type { StoredTable } from './environment.ts';
 import { CHUNK_BYTES, isLongKey, nodeOf } from './long-keys.ts';
 import type { StoredRows } from './stored-rows.ts';

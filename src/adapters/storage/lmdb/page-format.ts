@@ -33,6 +33,8 @@ export const DB_DEPTH_AT = 6;
 export const DB_PAGE_COUNTS = [8, 16, 24] as const;
 /** Offset of the root page in a table's record. */
 export const DB_ROOT = 40;
+/** Where the parts of keys that are too long for LMDB live; see long-keys.ts. */
+export const LONG_KEYS = 'longKeys';
 
 /** Reads up to `length` bytes and returns the count, which is smaller only at the end of the file. */
 export function readFully(fd: number, into: Uint8Array, position: number, length = into.length): number {
