@@ -6,6 +6,7 @@ import { tryLockFile } from './file-lock.ts';
 import type { File, FileCreated, FileSystem, IoDone, OpenMode } from '#core/ports/file-system.ts';
 
 const FILE_MODE = 0o600;
+const STAT_BLOCK_BYTES = 512;
 /**
  * On Linux a write to a file opened with O_DSYNC returns when it is on disk: one call, and one job for the thread pool,
  * instead of a write and a sync. Elsewhere that flag is missing or weaker than fdatasync.
@@ -83,6 +84,15 @@ export class NodeFileSystem implements FileSystem {
 
   sizeOf(path: string): number {
     return fs.statSync(path).size;
+  }
+
+  allocatedBytes(path: string): number | undefined {
+    try {
+      // Some file systems report no blocks for any file.
+      return fs.statSync(path).blocks * STAT_BLOCK_BYTES || undefined;
+    } catch {
+      return undefined;
+    }
   }
 
   syncDir(dir: string): void {

@@ -25,6 +25,8 @@ export interface FileSystem {
   /** As `remove`, off the caller's thread, because freeing a large file's blocks is slow. The file must not be open. */
   removeAsync(path: string, done: IoDone): void;
   sizeOf(path: string): number;
+  /** The space that a sparse file takes. undefined if that cannot be determined. */
+  allocatedBytes?(path: string): number | undefined;
   /** Makes renames, creations and removals in `dir` durable. */
   syncDir(dir: string): void;
   /** As `syncDir`, off the caller's thread. */

@@ -7,6 +7,7 @@ import type { BackendImage, StoredBackend } from '#core/mvcc/backend.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { DatabaseImage, ImageSource } from '#server/state/snapshot-source.ts';
 import type { Flusher } from '#server/state/flusher.ts';
+import type { SnapshotSpace } from '#server/state/snapshot-space.ts';
 import { fileChunks } from '#adapters/storage/file-chunks.ts';
 import { readApplied } from '#server/state/applied-state.ts';
 
@@ -20,6 +21,7 @@ export interface DatabaseImagesDeps {
   readonly backend: StoredBackend;
   readonly flusher: Flusher;
   readonly clock: Clock;
+  readonly space?: SnapshotSpace | undefined;
   /** Verifies the backend's newest commit. Resolves to true if that completed and found no damage. */
   readonly verify: () => Promise<boolean>;
 }
@@ -65,8 +67,12 @@ export class DatabaseImages implements ImageSource {
   }
 
   #take(): DatabaseImage {
-    const { backend, clock, verify } = this.#deps;
-    const image = new OpenImage(backend.image(), verify(), clock, () => this.#open.delete(image));
+    const { backend, clock, verify, space } = this.#deps;
+    const image: OpenImage = new OpenImage(backend.image(), verify(), clock, () => {
+      this.#open.delete(image);
+      claim?.close();
+    });
+    const claim = space?.claim((error) => image.close(error));
     this.#open.add(image);
     return image;
   }
@@ -79,7 +85,7 @@ class OpenImage implements DatabaseImage {
   readonly #image: BackendImage;
   readonly #clock: Clock;
   readonly #closed: () => void;
-  #isClosed = false;
+  #closedBy: Error | undefined;
 
   constructor(image: BackendImage, isVerified: Promise<boolean>, clock: Clock, closed: () => void) {
     this.isVerified = isVerified;
@@ -92,15 +98,15 @@ class OpenImage implements DatabaseImage {
 
   pieces(): AsyncIterable<Uint8Array> {
     const read = (into: Uint8Array, at: number): void => {
-      if (this.#isClosed) throw new Error('the database is being closed');
+      if (this.#closedBy !== undefined) throw this.#closedBy;
       this.#image.read(into, at);
     };
     return fileChunks(read, this.sizeBytes, CHUNK_BYTES, this.#clock);
   }
 
-  close(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
+  close(reason: Error = new Error('the database is being closed')): void {
+    if (this.#closedBy !== undefined) return;
+    this.#closedBy = reason;
     this.#image.close();
     this.#closed();
   }

@@ -9,6 +9,9 @@ import { RevisionHolds } from '#server/state/revision-holds.ts';
 import { streamSnapshot } from '#server/state/worker-snapshot.ts';
 import { WorkerJob } from '#server/state/worker-job.ts';
 import { Flusher } from '#server/state/flusher.ts';
+import { SnapshotSpace } from '#server/state/snapshot-space.ts';
+import { WalTrimmer } from '#server/state/wal-trimmer.ts';
+import type { BackupWriter } from '#adapters/backup/writer.ts';
 import { handOver } from '#server/api/leadership.ts';
 import { MaintenanceApi } from '#server/api/maintenance-api.ts';
 import { copyCheck } from '#server/integrity/copy-check.ts';
@@ -36,6 +39,7 @@ export interface Database {
   readonly compactor: Compactor;
   readonly maintenance: MaintenanceApi;
   readonly snapshots: DatabaseSnapshots;
+  readonly snapshotSpace: SnapshotSpace | undefined;
 }
 
 export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database {
@@ -44,8 +48,10 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
   const { store, buffer, cluster } = state;
   const { jobs } = services;
   const flusher = makeFlusher(made, integrity);
+  const snapshotSpace = makeSnapshotSpace(made);
   return {
     flusher,
+    snapshotSpace,
     compactor: new Compactor({
       jobs,
       logger: logger.child('compactor'),
@@ -89,6 +95,7 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
       buffer,
       jobs,
       clock,
+      space: snapshotSpace,
       get pinnedBytesMax() {
         return memoryOf(platform).snapshotPinBytes;
       },
@@ -129,6 +136,28 @@ function copyCheckOf({ copyVerifier, platform }: MemberDeps): CopyCheck | undefi
   return verifier && copyCheck(verifier);
 }
 
+function makeSnapshotSpace({ deps, state, services: { volumes } }: EarlierSteps): SnapshotSpace | undefined {
+  const fileBytes = (): number => state.backend.sizeBytes();
+  return volumes && new SnapshotSpace({ clock: deps.clock, logger: deps.logger.child('disk'), volumes, fileBytes });
+}
+
+export function makeWalTrimmer(
+  { deps, state, consensus, services: { volumes } }: EarlierSteps,
+  flusher: Flusher,
+  backup: BackupWriter | undefined,
+): WalTrimmer | undefined {
+  if (volumes === undefined) return undefined;
+  return new WalTrimmer({
+    clock: deps.clock,
+    logger: deps.logger.child('disk'),
+    volumes,
+    log: state.log,
+    compactor: consensus.logCompactor,
+    flusher,
+    backedUpIndex: () => (backup !== undefined && consensus.node.isLeader ? (backup.written?.index ?? 0) : Infinity),
+  });
+}
+
 function makeFlusher({ deps, state, consensus, services }: EarlierSteps, integrity: Integrity): Flusher {
   const { config, clock, metrics, onFatal } = deps;
   const { backend, buffer, cluster, store } = state;
@@ -160,9 +189,9 @@ function makeFlusher({ deps, state, consensus, services }: EarlierSteps, integri
       onFlushed: (index) => {
         assert(flushing.index === index, 'a flush of another index', { index, stamped: flushing.index });
         volumes?.committed();
-        const isTrimming = logCompactor.flushed(index, flushing.confState, volumes?.trimmedSegmentBytes);
+        logCompactor.flushed(index, flushing.confState);
         // The pages that a commit frees become reusable only after the next, and under NOSPACE no client may cause one.
-        if (isTrimming || (hasChanges && volumes?.isTight === true)) flusher.flushLater();
+        if (hasChanges && volumes?.isTight === true) flusher.flushLater();
         if (readers !== undefined && store.keyCount > readers.keysMin) readers.prepare();
         integrity.savePeers();
         applyLoop.resume();

@@ -22,6 +22,7 @@ import type { Server, ServerCore } from '#server/core.ts';
 import type { SlowDiskDetector } from '#server/disk/slow-disk-detector.ts';
 import { StallFailover } from '#server/disk/stall-failover.ts';
 import type { Flusher } from '#server/state/flusher.ts';
+import type { WalTrimmer } from '#server/state/wal-trimmer.ts';
 import type { Integrity } from '#server/integrity/integrity.ts';
 import { statusOf, type MemberStatus } from '#server/status.ts';
 import type { JobRunner } from '#server/job-runner.ts';
@@ -36,7 +37,7 @@ import { nodeAuthPlatform, type AuthPlatform } from './auth.ts';
 import { backedUpMember } from './backed-up-member.ts';
 import { compareOnce, isKnownWhole, joinedByLog } from '../bootstrap/compared-data.ts';
 import { makeConsensus, type Consensus } from './consensus.ts';
-import { autoDefragment, makeDatabase, type Database } from './database.ts';
+import { autoDefragment, makeDatabase, makeWalTrimmer, type Database } from './database.ts';
 import { makeEntryHandler } from './entry-handler.ts';
 import { FollowedVersion } from './followed-version.ts';
 import { makeIntegrity } from './integrity.ts';
@@ -70,6 +71,7 @@ export class LocalMember {
   readonly #exchange: PeerExchange;
   readonly #entryHandler: EntryHandler;
   readonly #failover: StallFailover;
+  readonly #walTrimmer: WalTrimmer | undefined;
   readonly #scope: Scope;
   /** Only stop() sets it. A failed start must not erase the record of earlier abnormal exits. */
   #isStopRequested = false;
@@ -108,6 +110,7 @@ export class LocalMember {
     this.#services = services;
     this.#database = database;
     this.backup = deps.backup?.(backedUpMember(this, consensus, memoryOf(deps.platform).backupBufferBytes));
+    this.#walTrimmer = makeWalTrimmer(made, database.flusher, this.backup);
     this.#ownComponents();
     version.changed();
   }
@@ -195,6 +198,7 @@ export class LocalMember {
       await abortable(background.corruption.initialCheck(), signal);
     node.start({ ...partners, send: (messages) => partners.send(this.#failover.sendable(messages)) });
     this.server.disk.start();
+    this.#walTrimmer?.start();
     this.#consensus.leaderless.start();
     this.#consensus.voteFloorCheck.start();
     this.integrity.start();
@@ -285,7 +289,7 @@ export class LocalMember {
 
     // These stop first. Leases, which clients can no longer renew, must not expire while the backup finishes.
     scope.defer(() => void (verified = integrity.stop()));
-    scope.own(this.#failover, server.disk, background);
+    scope.own(this.#failover, server.disk, background, this.#walTrimmer, this.#database.snapshotSpace);
   }
 
   /** Resolves when the entries that were committed before the start are applied. */

@@ -75,6 +75,7 @@ export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberSta
     snapshots: database.snapshots,
     log: consensus.logBarrier,
     images: new DatabaseImages({
+      space: database.snapshotSpace,
       backend,
       flusher: database.flusher,
       clock,

@@ -202,7 +202,7 @@ function makeHub(
 /** undefined if the platform does not report free space. */
 function volumeGuard(
   { volume }: Platform,
-  { databaseDir, backend, buffer, store }: MemberState,
+  { databaseDir, backend, buffer, store, log }: MemberState,
   walDir: string,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): VolumeGuard | undefined {
@@ -220,6 +220,7 @@ function volumeGuard(
     pendingBytes: () => buffer.bytes + buffer.flushingBytes,
     liveKeys: () => store.liveKeys(),
     fileBytes: () => backend.sizeBytes(),
+    logUsage: () => log.usage(),
     freePages: () => backend.freePages?.(),
     reusableBytes: () => Math.max(0, backend.sizeBytes() - backend.sizeInUseBytes()),
   });

@@ -28,8 +28,13 @@ export interface SnapshotMarkInit {
 /** Whether an append waits for the disk. */
 export type AppendMode = 'sync' | 'lazy';
 
-/** Why segments before the index of a trim remain: they need a newer mark, or are held or still being deleted. */
-export type TrimResult = 'done' | 'needs-mark' | 'pending';
+export interface LogUsage {
+  /** Totals since the log was opened. */
+  readonly writtenBytes: number;
+  readonly deletedBytes: number;
+  /** The size of the segments that neither the newest mark nor a hold needs. */
+  readonly trimmableBytes: number;
+}
 
 export interface DurableLog {
   /**
@@ -49,16 +54,24 @@ export interface DurableLog {
 
   /**
    * Deletes the segments that are needed neither for a restart from `index` nor for one from the newest durable mark.
-   * The configured number of segments is always kept. Segments are deleted one at a time. A call during a deletion does
+   * The configured amount of log is always kept. Segments are deleted one at a time. A call during a deletion does
    * nothing; a later call deletes those segments.
    */
   release(index: number): void;
 
   /**
-   * For a nearly full volume. As release(), but ignores the configured number of segments, unless that keeps all. From
-   * now on, an append begins a new segment after `segmentBytes`. With undefined, it only restores the usual size.
+   * For a nearly full volume. As release(), but deletes until `bytes` are freed, whatever amount is configured, unless
+   * that keeps all. `onDeleted` receives the last index of each deleted segment.
    */
-  trim(index: number, segmentBytes: number | undefined): TrimResult;
+  trim(index: number, bytes: number, onDeleted: (lastIndex: number) => void): void;
+
+  /** Prepares for trim(): an append begins a new segment after `bytes`. undefined restores the usual size. */
+  limitSegments(bytes: number | undefined): void;
+
+  /** Whether segments are limited, and a mark at `index` would let trim() delete another one. */
+  wantsMark(index: number): boolean;
+
+  usage(): LogUsage;
 
   /**
    * Retains the segments with entries after `index` despite release(), for a follower that is receiving a snapshot. The

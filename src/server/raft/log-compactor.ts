@@ -33,8 +33,9 @@ export class LogCompactor {
   #markedIndex: number;
   /** The next mark drops all entries up to this index, even if a follower lacks them. */
   #unwantedIndex = 0;
-  /** The index of the last flush. */
-  #flushedIndex = 0;
+  /** The index of the last flush, and of the one before it. */
+  #flushedIndex: number;
+  #previousIndex = 0;
   #marking = false;
   #stopped = false;
 
@@ -45,6 +46,7 @@ export class LogCompactor {
     this.#logger = deps.logger;
     this.#onLogError = deps.onLogError;
     this.#markedIndex = markedIndex;
+    this.#flushedIndex = markedIndex;
   }
 
   /** Call after a snapshot has replaced the database. The log already has a mark at `markedIndex`. */
@@ -65,18 +67,23 @@ export class LogCompactor {
     this.#unwantedIndex = this.#raft.committed;
   }
 
-  /**
-   * Reports that the database is durable up to `index`. `confState` is the configuration at that index. With
-   * `trimmedSegmentBytes`, it trims the WAL, and returns whether that needs another flush.
-   */
-  flushed(index: number, confState: ConfState, trimmedSegmentBytes?: number): boolean {
-    if (this.#stopped) return false;
-    // A repair may roll the database back by one commit, and then replays the entries after that one.
-    const trimmed = this.#log.trim(this.#flushedIndex, trimmedSegmentBytes);
-    const hasAdvanced = index > this.#flushedIndex;
+  /** The limit of a trim. A repair may roll the database back by one commit, and then replays the entries after it. */
+  get trimmableIndex(): number {
+    return this.#previousIndex;
+  }
+
+  /** Whether another flush, even without changes, may let a trim go further. */
+  get awaitsFlush(): boolean {
+    const index = this.#flushedIndex;
+    return this.#previousIndex < index || (index > this.#markedIndex && this.#log.wantsMark(index));
+  }
+
+  /** Reports that the database is durable up to `index`. `confState` is the configuration at that index. */
+  flushed(index: number, confState: ConfState): void {
+    if (this.#stopped) return;
+    this.#previousIndex = this.#flushedIndex;
     this.#flushedIndex = index;
-    this.#markIfDue(index, confState, trimmed === 'needs-mark');
-    return trimmedSegmentBytes !== undefined && (hasAdvanced || trimmed !== 'done');
+    this.#markIfDue(index, confState, this.#log.wantsMark(index));
   }
 
   #markIfDue(index: number, confState: ConfState, freesSpace: boolean): void {

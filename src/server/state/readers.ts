@@ -51,8 +51,8 @@ export interface SnapshotChunks {
 }
 
 /**
- * A snapshot streamed by a reader thread. If the thread fails, the stream ends early and the caller reads the rest from
- * a file.
+ * A snapshot streamed by a reader thread. If the thread fails, the stream ends early and the caller makes the rest
+ * itself.
  */
 export interface SnapshotStream {
   /** Resolves to undefined if no segment will follow. */

@@ -5,13 +5,14 @@
  *
  * A compaction frees pages inside the database file, and returns nothing to the volume. Writes resume nevertheless:
  * - Free pages pay for the database's part of a write, if no reader pins them and enough of them are adjacent.
- * - They cannot hold the WAL. So the file stops growing a headroom before the reserve, and the WAL of a tight volume
- *   is trimmed to cycle in that headroom.
+ * - They cannot hold the WAL. So the file stops growing a headroom before the reserve, and the WAL can cycle in that
+ *   headroom (wal-trimmer.ts).
  */
 import type { FreePages } from '#core/mvcc/backend.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { StatVolume, VolumeSpace } from '#core/ports/volume.ts';
+import type { LogUsage } from '../raft/durable-log.ts';
 
 /** The base reserve is 5% of the volume, up to this limit. The space to delete all keys is added to it. */
 const RESERVE_BYTES_MAX = 128 * 1024 ** 2;
@@ -19,6 +20,13 @@ const RESERVE_SHARE = 1 / 20;
 /** The WAL's headroom has the same limit, and holds this many segments of a trimmed WAL. */
 const HEADROOM_SHARE = 1 / 10;
 const HEADROOM_SEGMENTS = 8;
+/** Segments get short this far before the volume is tight, so that a trim need not take most of the log at once. */
+const SHORT_SEGMENTS_LEAD_BYTES = 128 * 1024 ** 2;
+/** See marginBytes: this much for a sudden burst, or the headroom if that is less, plus the writes of about MARGIN_MS. */
+const MARGIN_BYTES_MAX = 32 * 1024 ** 2;
+const MARGIN_MS = 1000;
+/** Free pages spare the WAL a trim only if their runs would hold a request of the default size limit. */
+const LARGE_VALUE_BYTES = 1.5 * 1024 ** 2;
 /** A small database has few pages to reuse, so the headroom is at most this share of its file. */
 const HEADROOM_FILE_SHARE = 1 / 4;
 /**
@@ -55,6 +63,7 @@ export interface VolumeGuardDeps {
   readonly reusableBytes: () => number;
   /** See Backend.freePages. */
   readonly freePages: () => FreePages | undefined;
+  readonly logUsage?: () => Pick<LogUsage, 'trimmableBytes' | 'writtenBytes'>;
 }
 
 const UNKNOWN: VolumeSpace = { freeBytes: Infinity, totalBytes: Infinity };
@@ -68,10 +77,19 @@ export class VolumeGuard {
   #wal: VolumeSpace | undefined;
   #deletionBytes = 0;
   #headroomBytes = 0;
+  /** What a trim of the WAL would return to the database's volume. */
+  #trimmableBytes = 0;
+  /** The WAL's total of written bytes, and the part of about the last MARGIN_MS. */
+  #loggedBytes = 0;
+  #recentBytes = 0;
+  /** The cost that must fit before NOSPACE is cleared. 0 while writes are admitted. */
+  #resumeBytes = 0;
   /** The cost of the writes admitted since the last sample. */
   #grantedBytes = 0;
   /** Renewed only while the database's volume is tight. */
   #freePages: FreePages | undefined;
+  /** The free pages that the last listing left out. undefined while the volume is not tight. */
+  #unusableBytes: number | undefined;
   #listAgainMs = -Infinity;
   /** The largest write admitted since the last commit, and in the interval before it. Earlier ones are committed. */
   #largestBytes = 0;
@@ -92,10 +110,10 @@ export class VolumeGuard {
     this.#isRefused = isRefused;
   }
 
-  /** Whether the free space of the database's volume is within the largest base reserve and the headroom. */
+  /** Whether the database's volume has at most the largest base reserve and the headroom free, even after a trim. */
   get isNearlyFull(): boolean {
     this.#sample();
-    return this.#database.freeBytes <= RESERVE_BYTES_MAX + this.#headroomBytes;
+    return this.#database.freeBytes + this.#trimmableBytes <= RESERVE_BYTES_MAX + this.#headroomBytes;
   }
 
   /** Whether the database file is close to the size at which it must stop growing. */
@@ -103,12 +121,39 @@ export class VolumeGuard {
     return this.spareBytes < 2 * headroomOf(this.#database);
   }
 
-  /** The size of the WAL's segments while its volume is tight. Otherwise undefined. */
-  get trimmedSegmentBytes(): number | undefined {
+  /** The size of the WAL's segments while a trim may soon be needed. Otherwise undefined. */
+  get shortSegmentBytes(): number | undefined {
+    const slackBytes = -this.walShortageBytes;
+    const headroomBytes = headroomOf(this.#wal ?? this.#database);
+    return slackBytes < headroomBytes + SHORT_SEGMENTS_LEAD_BYTES ? headroomBytes / HEADROOM_SEGMENTS : undefined;
+  }
+
+  /** How much space the WAL must give up so that writes keep their margin. Negative if they have more. */
+  get walShortageBytes(): number {
     this.#sample();
-    const wal = this.#wal;
-    const isTight = wal === undefined ? this.isTight : this.#spareOf(wal) < 2 * headroomOf(wal);
-    return isTight ? headroomOf(wal ?? this.#database) / HEADROOM_SEGMENTS : undefined;
+    if (this.#wal !== undefined) return this.#marginOf(this.#wal) - this.#spareOf(this.#wal);
+    const valueBytes = Math.max(LARGE_VALUE_BYTES, this.#largestBytes, this.#refusedBytes ?? 0);
+    // While free pages pay for the database, the WAL may use the half of its headroom that #canAffordGrowth leaves.
+    const creditBytes = Math.min(this.#creditBytes(valueBytes), this.#deletionBytes + this.#headroomBytes / 2);
+    // A rejected commit is no evidence: the disk may be broken, and the repair would need the WAL.
+    return this.marginBytes + this.#headroomBytes + this.#deletionBytes - creditBytes - this.#spareOf(this.#database);
+  }
+
+  /** With fewer available bytes, writes are about to be refused. It covers the time that freeing space takes. */
+  get marginBytes(): number {
+    this.#sample();
+    return this.#marginOf(this.#database);
+  }
+
+  /** The part of spareBytes that a temporary file can take without costing writes or WAL entries. */
+  get spillBytesMax(): number {
+    return this.spareBytes - this.#headroomBytes - this.marginBytes;
+  }
+
+  /** The free pages of the database that are not known to be usable. A reader's pin makes them grow. */
+  get unusableBytes(): number {
+    this.#sample();
+    return this.#unusableBytes ?? this.#deps.reusableBytes();
   }
 
   /** The space for other files beside the database, above the reserve. -Infinity while the volume rejects writes. */
@@ -119,7 +164,7 @@ export class VolumeGuard {
 
   /** How many more bytes of pages the database can use before NOSPACE is raised, in its file or by growing. */
   get availableBytes(): number {
-    return this.spareBytes - this.#headroomBytes + this.#creditBytes(this.#largestBytes);
+    return this.spareBytes + this.#trimmableBytes - this.#headroomBytes + this.#creditBytes(this.#largestBytes);
   }
 
   /** How many bytes of live rows one commit of a compaction may copy. undefined if the whole database would fit. */
@@ -154,7 +199,8 @@ export class VolumeGuard {
     const reserveBytes = Math.min(reserveOf(this.#database), reserveOf(this.#wal ?? UNKNOWN));
     // Each time the alarm is cleared, peers may admit a few more writes of the size that did not fit here.
     const valueBytes = this.#canAffordGrowth() ? 0 : (this.#refusedBytes ?? 0);
-    const fits = this.#fits(Math.min(costBytes, reserveBytes / 4), valueBytes);
+    this.#resumeBytes = Math.min(costBytes, reserveBytes / 4);
+    const fits = this.#fits(this.#resumeBytes, valueBytes);
     if (fits) this.#setRefused(undefined);
     return fits;
   }
@@ -215,6 +261,10 @@ export class VolumeGuard {
     return this.#database.freeBytes >= reserveOf(this.#database) + this.#headroomBytes / 2;
   }
 
+  #marginOf(space: VolumeSpace): number {
+    return Math.min(MARGIN_BYTES_MAX, headroomOf(space)) + WRITE_FACTOR * (this.#recentBytes + this.#resumeBytes);
+  }
+
   #spareOf(space: VolumeSpace): number {
     return space.freeBytes - reserveOf(space) - WRITE_FACTOR * this.#deps.pendingBytes();
   }
@@ -223,6 +273,10 @@ export class VolumeGuard {
     const { clock, volumes, liveKeys, fileBytes } = this.#deps;
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#sampledMs < SAMPLE_MS) return;
+    const { writtenBytes = 0, trimmableBytes = 0 } = this.#deps.logUsage?.() ?? {};
+    this.#recentBytes *= Math.exp((this.#sampledMs - nowMs) / MARGIN_MS);
+    this.#recentBytes += writtenBytes - this.#loggedBytes;
+    this.#loggedBytes = writtenBytes;
     this.#sampledMs = nowMs;
     this.#grantedBytes = 0;
     const { count, bytes } = liveKeys();
@@ -230,6 +284,7 @@ export class VolumeGuard {
     const [database = UNKNOWN, wal] = Array.from(volumes.values(), (statVolume) => statVolume() ?? UNKNOWN);
     this.#database = database;
     this.#wal = wal?.device !== undefined && wal.device === database.device ? undefined : wal;
+    this.#trimmableBytes = this.#wal === undefined ? trimmableBytes : 0;
     this.#headroomBytes =
       this.#wal === undefined ? Math.min(headroomOf(database), HEADROOM_FILE_SHARE * fileBytes()) : 0;
     this.#listFreePages();
@@ -237,17 +292,20 @@ export class VolumeGuard {
 
   #listFreePages(): void {
     const { clock, freePages } = this.#deps;
+    if (!this.isTight) this.#unusableBytes = undefined;
     if (!this.isTight || clock.monotonicMs() < this.#listAgainMs) return;
     const startMs = clock.monotonicMs();
     const listed = freePages();
     if (listed === undefined) return;
     this.#freePages = listed;
+    this.#unusableBytes = this.#deps.reusableBytes() - listed.bytesFor(0);
     this.#listAgainMs = startMs + Math.min(LISTING_PAUSE_MS_MAX, (clock.monotonicMs() - startMs) / LISTING_SHARE);
   }
 
   #setRefused(bytes: number | undefined): void {
     const isChange = (bytes === undefined) !== (this.#refusedBytes === undefined);
     this.#refusedBytes = bytes;
+    if (bytes === undefined) this.#resumeBytes = 0;
     if (!isChange) return;
     const { logger, volumes } = this.#deps;
     const freeBytes = Math.min(this.#database.freeBytes, this.#wal?.freeBytes ?? Infinity);

@@ -62,7 +62,7 @@ class WorkerSnapshot implements SnapshotStream {
   #failed(error: unknown): void {
     const { jobs, logger } = this.#deps;
     if (jobs.isStopped) return;
-    logger.error('a thread did not make a snapshot to its end; the rest goes through a file', {
+    logger.error('a thread did not make a snapshot to its end; the main thread makes the rest', {
       error: messageOf(error),
     });
   }

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Slightly more than two WAL segments. */
@@ -27,6 +27,17 @@ export class SmallVolume {
     const file = openSync(this.#filler, 'a');
     try {
       for (const block of [BLOCK, BLOCK.subarray(0, 4096)]) while (fits(file, block));
+    } finally {
+      closeSync(file);
+    }
+  }
+
+  /** Takes all free space but about this much. */
+  leave(megabytes: number): void {
+    const { bavail, bsize } = statfsSync(this.#path);
+    const file = openSync(this.#filler, 'a');
+    try {
+      for (let free = (bavail * bsize) / BLOCK.length; free > megabytes; free--) writeSync(file, BLOCK);
     } finally {
       closeSync(file);
     }

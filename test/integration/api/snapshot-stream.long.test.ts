@@ -2,7 +2,7 @@
  * Snapshots that a thread streams on demand. They must equal a snapshot file byte for byte, even if the source switches
  * from thread to file.
  */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -13,6 +13,7 @@ import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { JobRunner } from '#server/job-runner.ts';
+import { SnapshotSpace } from '#server/state/snapshot-space.ts';
 import { streamSnapshot } from '#server/state/worker-snapshot.ts';
 import { WorkerJob, type WorkerJobDeps } from '#server/state/worker-job.ts';
 import { DatabaseSnapshots } from '#adapters/storage/bbolt/database-snapshots.ts';
@@ -45,6 +46,7 @@ let threads: ReaderThreads;
 let clock: QuickClock;
 let jobs: JobRunner;
 let snapshots: DatabaseSnapshots;
+let volumes: { availableBytes: number; marginBytes: number; spillBytesMax: number; unusableBytes: number };
 let errors: string[];
 let random: SeededRandom;
 
@@ -58,7 +60,9 @@ beforeEach(async () => {
   random = new SeededRandom(3);
   const logger = { ...silentLogger, error: (message: string) => errors.push(message) };
   const parts = { jobs, logger, readers: threads, store: rig.store } as unknown as WorkerJobDeps;
+  volumes = { availableBytes: 1e12, marginBytes: 32e6, spillBytesMax: 1e12, unusableBytes: 0 };
   snapshots = new DatabaseSnapshots({
+    space: new SnapshotSpace({ clock, logger, volumes, fileBytes: () => rig.backend.sizeBytes() }),
     files,
     dir,
     jobs,
@@ -130,22 +134,26 @@ async function take(meanwhile: () => Promise<unknown>, pieceBytes = 32 * 1024): 
   return hadFile;
 }
 
-test('a snapshot streams without a temporary file during writes, compaction and defragmentation', async () => {
-  for (const pieceBytes of [32 * 1024, 256 * 1024]) {
-    write(300);
-    write(2, 1_400_000);
-    rig.beginFlush();
-    const hadFile = await take(async () => {
+test.for(['a reader', 'the main'])(
+  '%s thread streams without a temporary file during writes, compaction and defragmentation',
+  async (thread) => {
+    if (thread === 'the main') await threads.stop();
+    for (const pieceBytes of [32 * 1024, 256 * 1024]) {
       write(300);
-      rig.store.compact(rig.store.currentRev);
-      await rig.flushed();
-      await defragment(rig.backend);
-      rig.buffer.refreshBase();
-    }, pieceBytes);
-    expect(hadFile).toBe(false);
-  }
-  expect(errors).toEqual([]);
-});
+      write(2, 1_400_000);
+      rig.beginFlush();
+      const hadFile = await take(async () => {
+        write(300);
+        rig.store.compact(rig.store.currentRev);
+        await rig.flushed();
+        await defragment(rig.backend);
+        rig.buffer.refreshBase();
+      }, pieceBytes);
+      expect(hadFile).toBe(false);
+    }
+    expect(errors).toEqual([]);
+  },
+);
 
 const COSTS = {
   'the database grows': async () => {
@@ -168,9 +176,50 @@ test.for(Object.entries(COSTS))(
   },
 );
 
-test('if the streaming thread exits, the rest of the snapshot comes from a file', async () => {
-  expect(await take(() => threads.stop())).toBe(true);
+test('if the streaming thread exits, the main thread streams the rest', async () => {
+  expect(await take(() => threads.stop())).toBe(false);
   expect(errors[0]).toMatch('a thread did not make a snapshot to its end');
+});
+
+/** Makes the pin overdue, and waits until the snapshot has asked `count` times whether its file fits. */
+async function askedToSpill(count: number, spillBytesMax: number): Promise<void> {
+  let asked = 0;
+  const get = (): number => {
+    asked++;
+    return spillBytesMax;
+  };
+  Object.defineProperty(volumes, 'spillBytesMax', { get });
+  COSTS['minutes pass']();
+  await expect.poll(() => asked).toBeGreaterThanOrEqual(count);
+}
+
+test('a snapshot whose file does not fit keeps streaming', async () => {
+  expect(await take(() => askedToSpill(2, 1e6))).toBe(false);
+});
+
+test('a snapshot whose file cannot be written keeps streaming', async () => {
+  await threads.stop();
+  const obstacle = join(dir, '1.snapshot.tmp');
+  mkdirSync(obstacle);
+  await take(async () => {
+    await askedToSpill(1, 1e12);
+    await expect.poll(() => [...rig.buffer.pins()].length).toBe(1);
+    rmSync(obstacle, { recursive: true });
+  });
+  expect(copies()).toEqual([]);
+});
+
+test.for(['pin', 'file'])('a stalled snapshot ends once writes need the space of its %s', async (held) => {
+  const taken = take(async () => {
+    if (held === 'pin') volumes.unusableBytes = 10e6;
+    else {
+      COSTS['minutes pass']();
+      await expect.poll(() => [...rig.buffer.pins()].length).toBe(0);
+    }
+    volumes.availableBytes = 5e6;
+    await expect.poll(() => [[...rig.buffer.pins()].length, copies()]).toEqual([0, []]);
+  });
+  await expect(taken).rejects.toThrow('ended before it filled the data volume');
 });
 
 test('reading a snapshot that was closed early fails instead of ending normally', async () => {

@@ -1,7 +1,7 @@
 /**
- * Snapshots of the database in etcd's bbolt format. A worker thread generates a snapshot while it is being sent, so
- * nothing is written to disk. If no thread is available, or pinning the state becomes too costly, the same bytes come
- * from a temporary file instead.
+ * Snapshots of the database in etcd's bbolt format. A snapshot is generated while it is being sent, by a reader thread
+ * or else by the main thread, so nothing is written to disk. If pinning the state becomes too costly, the rest comes
+ * from a temporary file, provided that it fits (snapshot-space.ts). All three sources yield the same segments.
  */
 import { createHash } from 'node:crypto';
 import { assert } from '#core/base/assert.ts';
@@ -11,9 +11,11 @@ import type { File } from '#core/ports/file-system.ts';
 import type { Histogram } from '#core/ports/metrics.ts';
 import type { SnapshotOrder, SnapshotStream } from '#server/state/readers.ts';
 import type { DatabaseSnapshot, SnapshotSource } from '#server/state/snapshot-source.ts';
+import type { SnapshotSpace } from '#server/state/snapshot-space.ts';
 import { fileChunks } from '../file-chunks.ts';
 import { TEMPORARY_SNAPSHOT_FILES } from '../database-files.ts';
-import { type FileJob, SnapshotCopy, type SnapshotCopyDeps, type WrittenCopy } from './snapshot-copy.ts';
+import { LocalSnapshot } from './local-snapshot.ts';
+import { type FileJob, SnapshotCopy, type SnapshotCopyDeps } from './snapshot-copy.ts';
 import { SnapshotFileJob } from './snapshot-file-job.ts';
 import type { MetaRows } from './snapshot-job.ts';
 
@@ -42,6 +44,8 @@ export interface DatabaseSnapshotsDeps extends SnapshotCopyDeps {
   /** Version of the storage schema; empty where the database does not say. */
   readonly version: () => string;
   readonly threads?: SnapshotThreads | undefined;
+  /** Default: the volume has no limit. */
+  readonly space?: SnapshotSpace | undefined;
   /** See SnapshotSource.isFull. Default: no limit. */
   readonly pinnedBytesMax?: number | undefined;
   /** Time from opening a snapshot until it is closed. */
@@ -79,32 +83,51 @@ export class DatabaseSnapshots implements SnapshotSource {
   }
 
   async open(pieceBytes = SEGMENT_BYTES): Promise<DatabaseSnapshot> {
-    const { dir, clock, threads, seconds, buffer } = this.#deps;
+    const { dir, clock, threads, seconds, buffer, jobs, space } = this.#deps;
     const startMs = clock.monotonicMs();
     const path = `${dir}/${this.#next++}${SUFFIX}`;
     const [meta, version] = [this.#deps.meta(), this.#deps.version()];
     const copy = new SnapshotCopy(this.#deps, path, this.#fileJob(path, meta));
-    const write = (): Promise<WrittenCopy> => copy.written().finally(() => this.#pinnedBytes.delete(copy));
     const stream = threads?.stream({ meta, pieceBytes });
-    const stopPolling = threads && stream && limitPinning(clock, threads, stream, write);
+    const local = new LocalSnapshot(jobs, buffer.pin(), { meta, pieceBytes });
     this.#pinnedBytes.set(copy, buffer.bytes + buffer.flushingBytes);
-    const release = (): void => {
+    const unpin = (): void => {
       this.#pinnedBytes.delete(copy);
-      stopPolling?.();
+      stopPolling();
       stream?.close();
-      copy.close();
+      local.close();
     };
+    const release = (reason?: Error): void => {
+      unpin();
+      claim?.close();
+      copy.close(reason);
+    };
+    const claim = space?.claim(release);
+    const measure = async (): Promise<number> =>
+      (await stream?.sizeBytes) ?? (await local.measure()) ?? (await copy.written());
+    const measured = measure();
+    const stopPolling = limitPinning(clock, threads, async () => {
+      try {
+        const sizeBytes = await measured;
+        if (claim === undefined) await copy.written();
+        else if (!(await claim.spill(sizeBytes, () => copy.written()))) return;
+        unpin();
+      } catch {
+        // The snapshot does not depend on the file, so it continues from its pin.
+        stopPolling();
+      }
+    });
     const close = (): void => {
       seconds?.observe((clock.monotonicMs() - startMs) / 1000);
       release();
     };
     try {
-      const sizeBytes = (stream && (await stream.sizeBytes)) ?? (await write()).sizeBytes;
+      const sizeBytes = await measured;
       let isBegun = false;
       const pieces = async function* (): AsyncGenerator<Uint8Array> {
         assert(!isBegun, 'a snapshot is read twice');
         isBegun = true;
-        yield* allSegments(stream, copy, { sizeBytes, pieceBytes, clock });
+        yield* allSegments([stream, local], copy, { sizeBytes, pieceBytes, clock });
         // The receiver may take long to confirm, and the state need not stay pinned meanwhile.
         release();
       };
@@ -140,23 +163,16 @@ export class DatabaseSnapshots implements SnapshotSource {
   }
 }
 
-/**
- * Once pinning the state becomes too costly, writes the temporary file and then closes the stream. Returns a function
- * that cancels the polling.
- */
-function limitPinning(
-  clock: Clock,
-  threads: SnapshotThreads,
-  stream: SnapshotStream,
-  write: () => Promise<unknown>,
-): () => void {
+/** Calls `spill` at each poll once pinning the state is too costly. Returns a function that ends the polling. */
+function limitPinning(clock: Clock, threads: SnapshotThreads | undefined, spill: () => Promise<void>): () => void {
   const lastMs = clock.monotonicMs() + PINNED_MS_MAX;
-  const firstBytes = threads.databaseBytes();
-  const end = (): void => stream.close();
+  const databaseBytes = (): number => threads?.databaseBytes() ?? 0;
+  const firstBytes = databaseBytes();
+  let spilling: Promise<void> | undefined;
   const poll = (): void => {
-    const changeBytes = Math.abs(threads.databaseBytes() - firstBytes);
-    if (changeBytes <= CHANGE_BYTES_MAX && clock.monotonicMs() < lastMs) cancel = clock.after(POLL_MS, poll);
-    else write().then(end, end);
+    cancel = clock.after(POLL_MS, poll);
+    if (Math.abs(databaseBytes() - firstBytes) > CHANGE_BYTES_MAX || clock.monotonicMs() >= lastMs)
+      spilling ??= spill().finally(() => (spilling = undefined));
   };
   let cancel = clock.after(POLL_MS, poll);
   return () => cancel();
@@ -168,27 +184,36 @@ interface Pace {
   readonly clock: Clock;
 }
 
-/** Yields the stream's segments, then any remainder from the temporary file. */
+/** Each stream continues where the one before it has ended. Any remainder comes from the temporary file. */
 async function* allSegments(
-  stream: SnapshotStream | undefined,
+  streams: readonly (Pick<SnapshotStream, 'next'> | undefined)[],
   copy: SnapshotCopy,
   pace: Pace,
 ): AsyncGenerator<Uint8Array> {
   let at = 0;
-  for (let chunk = await stream?.next(); chunk !== undefined; chunk = await stream?.next()) {
-    for (const segment of chunk) {
-      at += segment.length;
-      yield segment;
-      if (at % ITERATION_BYTES === 0) await new Promise<void>((resolve) => pace.clock.soon(resolve));
+  for (const stream of streams) {
+    let madeBytes = 0;
+    for (let chunk = await stream?.next(); chunk !== undefined; chunk = await stream?.next()) {
+      for (const segment of chunk) {
+        madeBytes += segment.length;
+        if (madeBytes <= at) continue;
+        at = madeBytes;
+        yield segment;
+        if (at % ITERATION_BYTES === 0) await new Promise<void>((resolve) => pace.clock.soon(resolve));
+      }
     }
+    if (at === pace.sizeBytes) return;
   }
-  if (at === pace.sizeBytes) return;
-  const { file, sizeBytes } = await copy.written();
+  const sizeBytes = await copy.written();
   assert(sizeBytes === pace.sizeBytes, 'a snapshot and its copy differ', { sizeBytes, streamed: pace.sizeBytes });
-  yield* segmentsOf(file, at, pace);
+  yield* segmentsOf(copy, at, pace);
 }
 
-function segmentsOf(file: File, from: number, { sizeBytes, pieceBytes, clock }: Pace): AsyncGenerator<Uint8Array> {
+function segmentsOf(
+  file: Pick<File, 'read'>,
+  from: number,
+  { sizeBytes, pieceBytes, clock }: Pace,
+): AsyncGenerator<Uint8Array> {
   const read = (into: Uint8Array, at: number): void => {
     const count = file.read(into, from + at);
     assert(count === into.length, 'snapshot file shorter than written', { at: from + at, count });

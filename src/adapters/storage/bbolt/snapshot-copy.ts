@@ -15,19 +15,14 @@ export interface SnapshotCopyDeps {
   readonly jobs: JobRunner;
 }
 
-export interface WrittenCopy {
-  readonly file: File;
-  readonly sizeBytes: number;
-}
-
 export class SnapshotCopy {
   readonly #deps: SnapshotCopyDeps;
   readonly #path: string;
   /** Resolves to the file's size, or to undefined if the copy was closed before the file was requested. */
   readonly #ended: Promise<number | undefined>;
-  #written: Promise<WrittenCopy> | undefined;
+  #written: Promise<number> | undefined;
   #file: File | undefined;
-  #isClosed = false;
+  #closedBy: Error | undefined;
 
   /**
    * `job` writes to `path`. It is registered with the job runner now, so that it releases its pin when the member
@@ -42,33 +37,48 @@ export class SnapshotCopy {
       result: () => (isWanted() ? job.result() : undefined),
       close: () => job.close(),
     };
-    this.#ended = deps.jobs.run(waiting, () => (isWanted() ? job.isBlocked === true : !this.#isClosed));
+    this.#ended = deps.jobs.run(waiting, () => (isWanted() ? job.isBlocked === true : this.#closedBy === undefined));
     // An error matters only if the file is asked for, and then written() passes it on.
     this.#ended.catch(() => {});
   }
 
-  /** Resolves when the file is complete. Writing begins with the first call. */
-  written(): Promise<WrittenCopy> {
-    if (this.#isClosed) return Promise.reject(new Error('the snapshot is closed'));
+  /** Resolves to the size of the complete file. Writing begins with the first call. A failure leaves no file. */
+  written(): Promise<number> {
+    if (this.#closedBy !== undefined) return Promise.reject(this.#closedBy);
     return (this.#written ??= this.#write());
   }
 
-  /** Removes the file. A thread that is writing it cannot be stopped, so removal waits for it. Idempotent. */
-  close(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    const remove = (): void => {
-      this.#file?.close();
-      // If the removal fails, the next start removes the file.
-      this.#deps.files.removeAsync(this.#path, () => {});
-    };
-    if (this.#file === undefined) this.#written?.then(remove, remove);
-    else remove();
+  /** As File.read. Call only after written() has resolved. */
+  read(into: Uint8Array, position: number): number {
+    if (this.#closedBy !== undefined) throw this.#closedBy;
+    return must(this.#file, 'file of a snapshot').read(into, position);
   }
 
-  async #write(): Promise<WrittenCopy> {
-    const sizeBytes = must(await this.#ended, 'size of a snapshot that was asked for');
-    this.#file = this.#deps.files.open(this.#path, 'read');
-    return { file: this.#file, sizeBytes };
+  /**
+   * Removes the file. A thread that is writing it cannot be stopped, so removal waits for it. Later reads fail with
+   * `reason`. Idempotent.
+   */
+  close(reason: Error = new Error('the snapshot is closed')): void {
+    if (this.#closedBy !== undefined) return;
+    this.#closedBy = reason;
+    if (this.#file !== undefined) this.#remove();
+  }
+
+  async #write(): Promise<number> {
+    try {
+      const sizeBytes = must(await this.#ended, 'size of a snapshot that was asked for');
+      if (this.#closedBy !== undefined) throw this.#closedBy;
+      this.#file = this.#deps.files.open(this.#path, 'read');
+      return sizeBytes;
+    } catch (error) {
+      this.#remove();
+      throw error;
+    }
+  }
+
+  #remove(): void {
+    this.#file?.close();
+    // If the removal fails, the next start removes the file.
+    this.#deps.files.removeAsync(this.#path, () => {});
   }
 }

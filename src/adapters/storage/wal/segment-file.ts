@@ -26,8 +26,9 @@ const ZEROS = new Uint8Array(ZERO_STEP_BYTES);
  * The fill pauses while writes are large. Recovery does not depend on it, because a hole reads as zeros too.
  */
 export class SegmentFile {
+  /** The file is filled up to this length. */
+  limitBytes: number;
   readonly #file: File;
-  readonly #limitBytes: number;
   readonly #fillAllowed: boolean;
   readonly #progress: WriteProgress | undefined;
   /** Where the next write goes; everything before it is on disk. */
@@ -44,12 +45,11 @@ export class SegmentFile {
   #writes = 0;
   #meanWriteBytes = 0;
 
-  /** `limitBytes`: the file is filled up to this length. */
   constructor(file: File, offset: number, limitBytes: number, options: Pick<WalOptions, 'fillAhead' | 'progress'>) {
     this.#file = file;
     this.#offset = offset;
     this.#zeroedTo = offset;
-    this.#limitBytes = limitBytes;
+    this.limitBytes = limitBytes;
     this.#fillAllowed = options.fillAhead ?? true;
     this.#progress = options.progress;
   }
@@ -74,7 +74,7 @@ export class SegmentFile {
     if (!this.#fillAllowed || this.#fillFailed || this.#fillFrom !== undefined || this.#writing) return;
     if (this.#meanWriteBytes > FILL_WRITE_BYTES_MAX) return;
     const from = Math.max(this.#zeroedTo, Math.ceil(this.#offset / PAGE_BYTES) * PAGE_BYTES);
-    const to = Math.min(from + ZERO_STEP_BYTES, this.#limitBytes);
+    const to = Math.min(from + ZERO_STEP_BYTES, this.limitBytes);
     if (from >= to || to > this.#offset + ZERO_AHEAD_BYTES) return;
     this.#fillFrom = from;
     this.#file.writeDurableAsync(ZEROS.subarray(0, to - from), from, (error) => this.#filled(to, error));

@@ -6,27 +6,24 @@ import type {
   DurableLog,
   EntryReader,
   LogDone,
+  LogUsage,
   SnapshotMarkInit,
-  TrimResult,
 } from '#server/raft/durable-log.ts';
 import { EntryCursor } from './entry-cursor.ts';
 import { WalError, WalFailedError } from './errors.ts';
 import { RecordType, SEGMENT_BYTES, segmentName, type SegmentName } from './format.ts';
 import { RecordEncoder } from './record-encoder.ts';
-import { segmentOf } from './recovery.ts';
 import { isNoSpace } from '../disk-full.ts';
 import type { SegmentFile } from './segment-file.ts';
+import { SegmentList } from './segment-list.ts';
 import { SegmentMaker } from './segment-maker.ts';
-import { WAL_FILES_MAX, type WalOptions } from './wal-options.ts';
+import type { WalOptions } from './wal-options.ts';
 
 /** etcd warns of a sync that takes this long. */
 const SLOW_SYNC_WARN_MS = 1000;
 
 /** Delay between attempts to write to a full disk. */
 const DISK_FULL_RETRY_MS = 500;
-
-/** The most files (2 GiB) kept for members that are receiving a snapshot and will need the entries after it. */
-export const HELD_FILES_MAX = 32;
 
 /** The state at the end of a log, which a writer needs in order to append. */
 export interface WalEnd {
@@ -66,8 +63,8 @@ export class Wal implements DurableLog {
   readonly #maker: SegmentMaker;
   readonly #encoder: RecordEncoder;
   readonly #metadataBytes: Uint8Array;
-  /** Files on disk, oldest first; the last one is #file. */
-  readonly #segments: SegmentName[];
+  /** Files on disk; the newest is #file. */
+  readonly #segments: SegmentList;
   #file: SegmentFile;
 
   /** The latest hard state, and whether it still has to be encoded. */
@@ -87,14 +84,9 @@ export class Wal implements DurableLog {
   /** No record of the next group is encoded yet. Each group begins with a crc record: see group-search.ts. */
   #beginsGroup = true;
 
-  /** The index of the newest mark that is on disk. */
-  #markIndex: number | undefined;
-  /** Entries after this index are kept, in at most HELD_FILES_MAX files: see hold(). */
-  #heldIndex = Infinity;
-  /** See trim(). */
-  #trimmedBytes = Infinity;
-  /** A file is being removed. close() waits for that, so that the removal cannot race with the next open. */
-  #isReleasing = false;
+  /** See limitSegments(). */
+  #shortBytes = Infinity;
+  #writtenBytes = 0;
   /** Sequence number of the file that was prepared last, or that could not be. */
   #preparedSeq = 0;
   #busy = false;
@@ -111,14 +103,17 @@ export class Wal implements DurableLog {
     this.#maker = new SegmentMaker(options, this.#segmentBytes);
     this.#encoder = new RecordEncoder(end.crc);
     this.#metadataBytes = end.metadataBytes;
-    this.#segments = [...end.segments];
+    this.#segments = new SegmentList(options, end.segments, {
+      isOpen: () => this.#accepts(),
+      onIdle: () => this.#closeIfIdle(),
+    });
     this.#file = file;
     this.#hardState = end.hardState;
     this.#encodedState = end.hardState;
     this.#lastIndex = end.lastIndex;
     this.#lastSeq = end.segments.at(-1)?.seq ?? 0;
     this.#position = file.offset;
-    this.#markIndex = end.markIndex;
+    this.#segments.markIndex = end.markIndex;
     file.fillAhead();
   }
 
@@ -143,56 +138,36 @@ export class Wal implements DurableLog {
     if (mark.index > this.#hardState.commit) this.#commitMark(mark);
     this.#lastIndex = Math.max(this.#lastIndex, mark.index);
     this.#dones.push((error) => {
-      if (error === undefined) this.#markIndex = Math.max(this.#markIndex ?? 0, mark.index);
+      if (error === undefined) this.#segments.markIndex = Math.max(this.#segments.markIndex ?? 0, mark.index);
       done(error);
     });
     this.#scheduleFlush();
   }
 
   release(index: number): void {
-    this.#release(index, this.#options.filesMax ?? WAL_FILES_MAX);
+    this.#segments.release(index);
   }
 
-  trim(index: number, segmentBytes: number | undefined): TrimResult {
-    if (this.#options.filesMax === 0) return 'done';
-    this.#trimmedBytes = segmentBytes ?? Infinity;
-    const unneeded = segmentBytes === undefined ? 0 : segmentOf(this.#segments, index);
-    if (unneeded <= 0) return 'done';
-    this.#release(index, 1);
-    return segmentOf(this.#segments, this.#markIndex ?? -1) < unneeded ? 'needs-mark' : 'pending';
+  trim(index: number, bytes: number, onDeleted: (lastIndex: number) => void): void {
+    this.#segments.trim(index, bytes, onDeleted);
   }
 
-  #release(index: number, filesMax: number): void {
-    if (this.#markIndex === undefined || filesMax === 0 || this.#isReleasing || !this.#accepts()) return;
-    const unneeded = segmentOf(this.#segments, Math.min(index, this.#markIndex));
-    const held = Math.max(segmentOf(this.#segments, this.#heldIndex), this.#segments.length - HELD_FILES_MAX);
-    if (Math.min(unneeded, held, this.#segments.length - filesMax) > 0) this.#removeOldest(index, filesMax);
+  limitSegments(bytes: number | undefined): void {
+    if (this.#options.filesMax === 0) return;
+    this.#shortBytes = Math.ceil(bytes ?? Infinity);
+    this.#file.limitBytes = Math.min(this.#shortBytes, this.#segmentBytes);
   }
 
-  /** Removes the oldest file, then the next if it is still unneeded. In this order a crash cannot leave a gap. */
-  #removeOldest(releasedIndex: number, filesMax: number): void {
-    const { fs, dir, logger } = this.#options;
-    const path = `${dir}/${(this.#segments[0] as SegmentName).name}`;
-    this.#isReleasing = true;
-    fs.removeAsync(path, (error) => {
-      this.#isReleasing = false;
-      if (error === undefined) {
-        this.#segments.shift();
-        logger.info('deleted a WAL file that is no longer needed', { path });
-        this.#release(releasedIndex, filesMax);
-        if (this.#isReleasing) return;
-      } else {
-        logger.warn('failed to delete a WAL file', { dir, error: String(error) });
-      }
-      fs.syncDirAsync(dir, (syncError) => {
-        if (syncError !== undefined) logger.warn('failed to sync the WAL directory', { dir, error: syncError.message });
-      });
-      this.#closeIfIdle();
-    });
+  wantsMark(index: number): boolean {
+    return this.#shortBytes < Infinity && this.#segments.isFreedByMark(index);
+  }
+
+  usage(): LogUsage {
+    return { ...this.#segments.usage(), writtenBytes: this.#writtenBytes };
   }
 
   hold(index: number | undefined): void {
-    this.#heldIndex = index ?? Infinity;
+    this.#segments.heldIndex = index ?? Infinity;
   }
 
   read(index: number): EntryReader {
@@ -241,7 +216,7 @@ export class Wal implements DurableLog {
   #encode(entries: readonly EntryInit[], isFollowed = false): void {
     if (entries.length === 0 && !this.#isStatePending && !isFollowed) return;
     // A file is deleted only once an entry of the next is applied, so ending it early takes an entry.
-    const endsEarly = entries.length > 0 && this.#position >= this.#trimmedBytes;
+    const endsEarly = entries.length > 0 && this.#position >= this.#shortBytes;
     if (this.#position >= this.#segmentBytes || endsEarly) this.#beginSegment();
     const encoder = this.#encoder;
     const before = encoder.length;
@@ -369,7 +344,8 @@ export class Wal implements DurableLog {
       if (file === undefined) return done(error);
       const full = this.#file;
       this.#file = file;
-      this.#segments.push(begins);
+      file.limitBytes = full.limitBytes;
+      this.#segments.add(begins, full.offset);
       this.#wrote(bytes, startMs);
       this.#options.logger.info('created a new WAL segment', { path: `${this.#options.dir}/${begins.name}` });
       full.close(() => done(undefined));
@@ -382,6 +358,7 @@ export class Wal implements DurableLog {
     this.#options.metrics?.writeSeconds.observe(tookMs / 1000);
     this.#options.metrics?.writtenBytes.inc(bytes.length);
     if (tookMs >= SLOW_SYNC_WARN_MS) this.#options.logger.warn('slow fdatasync', { took: `${tookMs.toFixed(0)}ms` });
+    this.#writtenBytes += bytes.length;
     this.#encoder.recycle(bytes);
     this.#prepareNext();
   }
@@ -415,7 +392,7 @@ export class Wal implements DurableLog {
 
   /** Half-way through a file, the next one is created in the background. */
   #prepareNext(): void {
-    const next = (this.#segments.at(-1)?.seq ?? 0) + 1;
+    const next = this.#segments.lastSeq + 1;
     if (this.#file.offset < this.#segmentBytes / 2 || this.#preparedSeq === next) return;
     this.#preparedSeq = next;
     const { dir, logger } = this.#options;
@@ -427,7 +404,9 @@ export class Wal implements DurableLog {
 
   #closeIfIdle(): void {
     const done = this.#closing;
-    if (done === undefined || this.#busy || this.#isReleasing || this.#dones.length > 0 || this.#flushScheduled) return;
+    if (done === undefined || this.#busy || this.#dones.length > 0 || this.#flushScheduled) return;
+    // A removal must not race with the next open.
+    if (this.#segments.isDeleting) return;
     this.#closing = undefined;
     this.#closed = true;
     this.#file.close(() => this.#maker.close(() => done(this.#failure)));

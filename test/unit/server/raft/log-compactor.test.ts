@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { ConfState } from '#core/gen/raftpb.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import type { Raft } from '#core/raft/raft.ts';
-import type { DurableLog, LogDone, SnapshotMarkInit, TrimResult } from '#server/raft/durable-log.ts';
+import type { DurableLog, LogDone, SnapshotMarkInit } from '#server/raft/durable-log.ts';
 import { LogCompactor } from '#server/raft/log-compactor.ts';
 
 const CONF_STATE: ConfState = { voters: [1n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
@@ -15,8 +15,7 @@ function setUp(options: { snapshotCount?: number; catchupEntries?: number; marke
     firstIndex: 1,
     marks: [] as SnapshotMarkInit[],
     released: [] as number[],
-    trimmed: [] as number[],
-    trimResult: 'done' as TrimResult,
+    wantsMark: false,
     compacted: [] as number[],
     waiting: [] as LogDone[],
     errors: [] as string[],
@@ -36,15 +35,12 @@ function setUp(options: { snapshotCount?: number; catchupEntries?: number; marke
       state.firstIndex = index + 1;
     },
   };
-  const log: Pick<DurableLog, 'markSnapshot' | 'release' | 'trim'> = {
+  const log: Pick<DurableLog, 'markSnapshot' | 'release' | 'wantsMark'> = {
     markSnapshot: (mark, done) => {
       state.marks.push(mark);
       state.waiting.push(done);
     },
-    trim: (index) => {
-      state.trimmed.push(index);
-      return state.trimResult;
-    },
+    wantsMark: () => state.wantsMark,
     release: (index) => void state.released.push(index),
   };
   const compactor = new LogCompactor(
@@ -183,14 +179,21 @@ test('forgetCommitted() compacts the committed entries once they are flushed, ev
   expect(state.marks).toHaveLength(length);
 });
 
-test('trims the WAL up to the flush before the last, and asks for flushes until that is done', () => {
+test('allows a trim up to the flush before the last, also after a restart', () => {
+  const { compactor } = setUp({ marked: 7 });
+  const limit = (): unknown[] => [compactor.trimmableIndex, compactor.awaitsFlush];
+  expect(limit()).toEqual([0, true]);
+  compactor.flushed(10, CONF_STATE);
+  expect(limit()).toEqual([7, true]);
+  compactor.flushed(10, CONF_STATE);
+  expect(limit()).toEqual([10, false]);
+});
+
+test('marks early if that frees a short segment', () => {
   const { state, compactor } = setUp();
-  const wantsFlush = (['done', 'needs-mark', 'pending', 'done'] as const).map((result) => {
-    state.trimResult = result;
-    return compactor.flushed(10, CONF_STATE, 1e6);
-  });
-  expect(wantsFlush).toEqual([true, true, true, false]);
-  expect(state.trimmed).toEqual([0, 10, 10, 10]);
+  for (let count = 0; count < 2; count++) compactor.flushed(10, CONF_STATE);
+  state.wantsMark = true;
+  expect([state.marks, compactor.awaitsFlush]).toEqual([[], true]);
+  compactor.flushed(10, CONF_STATE);
   expect(state.marks).toMatchObject([{ index: 10 }]);
-  expect(compactor.flushed(11, CONF_STATE)).toBe(false);
 });

@@ -16,6 +16,7 @@ function setUp(...spaces: (VolumeSpace | undefined)[]) {
     keys: { count: 0, bytes: 0 },
     reusableBytes: 0,
     fileBytes: 0,
+    log: { writtenBytes: 0, trimmableBytes: 0 },
     /** In pages of 4 KiB. */
     freeRuns: [] as number[],
     lines: [] as string[],
@@ -32,6 +33,7 @@ function setUp(...spaces: (VolumeSpace | undefined)[]) {
     pendingBytes: () => state.pendingBytes,
     liveKeys: () => state.keys,
     fileBytes: () => state.fileBytes,
+    logUsage: () => state.log,
     freePages: () => {
       const runs = new FreeRuns(state.freeRuns, 4096);
       return { bytesFor: (bytes) => runs.bytesFor(bytes), sharedBytesMax: 32_000 };
@@ -163,10 +165,48 @@ test('after a value that fits no run, smaller writes resume only while half of t
   expect([filled(101, 1000, 25), filled(99, 1000, 25)].map(resumes)).toEqual([true, false]);
 });
 
-test('the WAL is trimmed only while its own volume is tight', () => {
+test('segments get short well before the WAL must give up space, and only its own volume counts', () => {
   const tight = { freeBytes: 10 * MIB, totalBytes: 80 * MIB };
-  expect(filled(251, 0, 0).trimmedSegmentBytes).toBeUndefined();
-  expect(filled(249, 0, 0).trimmedSegmentBytes).toBe(12.5 * MIB);
-  expect(filled(251, 0, 0, tight).trimmedSegmentBytes).toBe(MIB);
-  expect(filled(10, 0, 0, { ...tight, freeBytes: 70 * MIB }).trimmedSegmentBytes).toBeUndefined();
+  const asked = (guard: VolumeGuard): unknown[] => [guard.shortSegmentBytes, guard.walShortageBytes / MIB];
+  expect(asked(filled(500, 0, 0))).toEqual([undefined, -318]);
+  expect(asked(filled(200, 0, 0))).toEqual([12.5 * MIB, -18]);
+  expect(asked(filled(180, 0, 0))).toEqual([12.5 * MIB, 2]);
+  expect(asked(filled(500, 0, 0, tight))).toEqual([MIB, 2]);
+  expect(filled(10, 0, 0, { ...tight, freeBytes: 70 * MIB }).walShortageBytes).toBeLessThan(0);
+});
+
+test('the WAL gives up space before any write is refused, and later if free pages pay for the database', () => {
+  for (const [runs, pages] of [
+    [0, 0],
+    [1, 5000],
+    [1, 100_000],
+    [10_000, 2],
+  ] as const) {
+    const guards = Array.from({ length: 300 }, (_, freeMib) => filled(freeMib, runs, pages));
+    expect(guards.filter((guard) => guard.walShortageBytes <= 0 && !guard.hasRoom(MIB))).toEqual([]);
+  }
+  expect(filled(140, 1, 100_000).walShortageBytes).toBeLessThan(0);
+});
+
+test('the margin follows the rate of writes, and a rejected commit costs no WAL', () => {
+  const { state, guard } = setUp({ freeBytes: 100 * MIB, totalBytes: 1000 * MIB });
+  state.log.writtenBytes = 10 * MIB;
+  expect(guard.walShortageBytes).toBe(12 * MIB);
+  state.clock.advance(2000);
+  guard.isRefused = true;
+  expect(guard.walShortageBytes).toBeLessThan(0);
+});
+
+test('the WAL gives up enough for the alarm to be cleared', () => {
+  const { state, guard } = setUp({ freeBytes: 170 * MIB, totalBytes: 1e6 * MIB });
+  expect(guard.hasRoomToResume(64 * MIB)).toBe(false);
+  state.spaces[0] = { freeBytes: 170 * MIB + guard.walShortageBytes, totalBytes: 1e6 * MIB };
+  state.clock.advance(100);
+  expect(guard.hasRoomToResume(64 * MIB)).toBe(true);
+});
+
+test('the retained WAL counts as available to writes, but not to a temporary file', () => {
+  const { state, guard } = setUp({ freeBytes: 100 * MIB, totalBytes: 1000 * MIB });
+  state.log.trimmableBytes = 200 * MIB;
+  expect([guard.availableBytes, guard.spillBytesMax, guard.isNearlyFull]).toEqual([250 * MIB, 18 * MIB, false]);
 });

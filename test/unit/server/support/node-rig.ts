@@ -68,8 +68,16 @@ export class HeldLog implements DurableLog {
 
   release(): void {}
 
-  trim(): 'done' {
-    return 'done';
+  trim(): void {}
+
+  limitSegments(): void {}
+
+  wantsMark(): boolean {
+    return false;
+  }
+
+  usage(): never {
+    throw new Error('this log has no files');
   }
 
   close(done: LogDone): void {

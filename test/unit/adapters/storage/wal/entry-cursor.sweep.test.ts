@@ -6,7 +6,7 @@ import { silentLogger } from '#core/ports/logger.ts';
 import type { EntryReader } from '#server/raft/durable-log.ts';
 import { createWal } from '#adapters/storage/wal/open.ts';
 import { SegmentReader } from '#adapters/storage/wal/segment-reader.ts';
-import { HELD_FILES_MAX } from '#adapters/storage/wal/wal.ts';
+import { HELD_FILES_MAX } from '#adapters/storage/wal/segment-list.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 import { MemoryFileSystem } from '../../../../support/memory-file-system.ts';
 import { sampleSize } from '../../../../support/test-length.ts';

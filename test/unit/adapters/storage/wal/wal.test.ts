@@ -312,36 +312,55 @@ describe('WAL segments', () => {
       expect(openWal(options(), undefined).log.start.index).toBe(9);
     });
 
-    test('a trim ends segments early, and deletes all but those that a mark or a hold needs', () => {
-      const wal = createWal(options(), IDS);
-      expect(wal.trim(0, 500)).toBe('done');
+    /** As tenSegments(), but each ends early, at a little over a quarter of the full size. */
+    function tenShortSegments(filesMax: number): Wal {
+      const wal = createWal(options({ segmentBytes: 2000, filesMax }), IDS);
+      wal.limitSegments(500);
       for (let index = 1; index <= 10; index++) append(wal, index, 500);
       wal.append({ term: 1, vote: 7n, commit: 10 }, [], 'sync', note('commit'));
       loop.runAll();
-      const trim = (): unknown[] => {
-        const result = wal.trim(8, 500);
+      return wal;
+    }
+
+    test('short segments are retained by their bytes, also after a restart', () => {
+      const wal = tenShortSegments(3);
+      mark(wal, 10);
+      release(wal, 10);
+      expect(names()).toHaveLength(7 + 1);
+      fs.crash();
+      Object.assign(fs, { allocatedBytes: () => 600 });
+      release(openWal(options({ segmentBytes: 2000, filesMax: 2 }), undefined).wal, 10);
+      expect(names()).toHaveLength(4 + 1);
+    });
+
+    test('a trim deletes just the requested bytes, and nothing that its index, the mark or a hold needs', () => {
+      const wal = tenShortSegments(5);
+      const trim = (bytes: number): number[] => {
+        const deleted: number[] = [];
+        wal.trim(8, bytes, (lastIndex) => deleted.push(lastIndex));
         loop.runAll();
-        return [result, names().length];
+        return deleted;
       };
-      expect(trim()).toEqual(['needs-mark', 10]);
+      expect([trim(Infinity), wal.wantsMark(9)]).toEqual([[], true]);
       mark(wal, 9);
-      wal.hold(3);
-      expect(trim()).toEqual(['pending', 8]);
+      expect([trim(1), trim(1000), wal.wantsMark(9)]).toEqual([[1], [2, 3], false]);
+      wal.hold(5);
+      expect([trim(Infinity), wal.usage().trimmableBytes]).toEqual([[4], 0]);
       wal.hold(undefined);
-      expect([...trim(), ...trim()]).toEqual(['pending', 3, 'done', 3]);
-      wal.trim(10, undefined);
+      expect(trim(Infinity)).toEqual([5, 6, 7]);
+      wal.limitSegments(undefined);
       append(wal, 11, 500);
       loop.runAll();
       expect(names()).toHaveLength(3);
       fs.crash();
-      expect(openWal(options(), 8).log.entries.map(({ index }) => index)).toEqual([9, 10, 11]);
+      expect(openWal(options({ segmentBytes: 2000 }), 8).log.entries.map(({ index }) => index)).toEqual([9, 10, 11]);
     });
 
     test('a trim deletes nothing if filesMax keeps all segments', () => {
       const wal = tenSegments(0);
       mark(wal, 9);
       const before = names();
-      expect(wal.trim(9, 100)).toBe('done');
+      wal.trim(9, Infinity, () => {});
       loop.runAll();
       expect(names()).toEqual(before);
     });

@@ -1,0 +1,132 @@
+/**
+ * The WAL's files, and the deletion of the oldest ones.
+ *
+ * Segments end early on a tight volume, so retention is counted in bytes: a limit of N files keeps as much of the log
+ * as N full segments would. The newest file is never deleted, nor one that a restart from the newest mark needs.
+ */
+import { codeOf } from '#core/base/thrown.ts';
+import type { LogUsage } from '#server/raft/durable-log.ts';
+import { SEGMENT_BYTES, type SegmentName } from './format.ts';
+import { segmentOf } from './recovery.ts';
+import { WAL_FILES_MAX, type WalOptions } from './wal-options.ts';
+
+/** The most files (2 GiB) kept for members that are receiving a snapshot and will need the entries after it. */
+export const HELD_FILES_MAX = 32;
+
+/** Says whether the oldest file is to go, provided that it is not needed. */
+interface Deletion {
+  readonly index: number;
+  readonly isWanted: () => boolean;
+  readonly onDeleted?: (lastIndex: number) => void;
+}
+
+export interface SegmentListOwner {
+  readonly isOpen: () => boolean;
+  /** Called when `isDeleting` becomes false. */
+  readonly onIdle: () => void;
+}
+
+export class SegmentList {
+  /** The index of the newest mark that is on disk. */
+  markIndex: number | undefined;
+  /** Entries after this index are kept, within HELD_FILES_MAX. */
+  heldIndex = Infinity;
+  readonly #options: WalOptions;
+  readonly #owner: SegmentListOwner;
+  readonly #fullBytes: number;
+  /** Oldest first. */
+  readonly #names: SegmentName[];
+  /** The size of each file but the newest. */
+  readonly #sizes: number[];
+  #deletedBytes = 0;
+  #isDeleting = false;
+
+  constructor(options: WalOptions, names: readonly SegmentName[], owner: SegmentListOwner) {
+    this.#options = options;
+    this.#owner = owner;
+    this.#fullBytes = options.segmentBytes ?? SEGMENT_BYTES;
+    this.#names = [...names];
+    // Every file has the full length, however early it ended.
+    this.#sizes = names
+      .slice(0, -1)
+      .map(({ name }) => options.fs.allocatedBytes?.(`${options.dir}/${name}`) ?? this.#fullBytes);
+  }
+
+  get lastSeq(): number {
+    return this.#names.at(-1)?.seq ?? 0;
+  }
+
+  get isDeleting(): boolean {
+    return this.#isDeleting;
+  }
+
+  usage(): Omit<LogUsage, 'writtenBytes'> {
+    const trimmable = this.#sizes.slice(0, this.#unneeded(Infinity));
+    return { deletedBytes: this.#deletedBytes, trimmableBytes: trimmable.reduce((sum, bytes) => sum + bytes, 0) };
+  }
+
+  /** `previousBytes`: the size at which the file before it has ended. */
+  add(name: SegmentName, previousBytes: number): void {
+    this.#names.push(name);
+    this.#sizes.push(previousBytes);
+  }
+
+  /** Whether a mark at `index` would make another file unneeded. */
+  isFreedByMark(index: number): boolean {
+    return segmentOf(this.#names, index) > Math.max(0, segmentOf(this.#names, this.markIndex ?? -1));
+  }
+
+  /** See DurableLog.release. */
+  release(index: number): void {
+    this.#delete({ index, isWanted: () => this.#beyond(this.#options.filesMax ?? WAL_FILES_MAX) > 0 });
+  }
+
+  /** See DurableLog.trim. */
+  trim(index: number, bytes: number, onDeleted: (lastIndex: number) => void): void {
+    const goalBytes = this.#deletedBytes + bytes;
+    this.#delete({ index, isWanted: () => this.#deletedBytes < goalBytes, onDeleted });
+  }
+
+  /** How many of the oldest files exceed a limit of `filesMax`. */
+  #beyond(filesMax: number): number {
+    let count = this.#sizes.length;
+    for (let keptBytes = 0; count > 0 && keptBytes < (filesMax - 1) * this.#fullBytes;)
+      keptBytes += Math.min(this.#sizes[--count] as number, this.#fullBytes);
+    return count;
+  }
+
+  /** How many of the oldest files are not held, and not needed for a restart from `index` or from the mark. */
+  #unneeded(index: number): number {
+    if (this.markIndex === undefined || this.#options.filesMax === 0) return 0;
+    const unheld = Math.max(segmentOf(this.#names, this.heldIndex), this.#beyond(HELD_FILES_MAX));
+    return Math.max(0, Math.min(unheld, segmentOf(this.#names, Math.min(index, this.markIndex))));
+  }
+
+  /** Removes the oldest file, then the next if that is still wanted. In this order a crash cannot leave a gap. */
+  #delete(deletion: Deletion): void {
+    if (this.#isDeleting || !this.#owner.isOpen() || this.#unneeded(deletion.index) === 0 || !deletion.isWanted())
+      return;
+    const { fs, dir, logger } = this.#options;
+    const [oldest, next] = this.#names as [SegmentName, SegmentName];
+    const path = `${dir}/${oldest.name}`;
+    this.#isDeleting = true;
+    fs.removeAsync(path, (error) => {
+      this.#isDeleting = false;
+      // An operator may have deleted it for its space.
+      if (error === undefined || codeOf(error) === 'ENOENT') {
+        this.#names.shift();
+        this.#deletedBytes += this.#sizes.shift() as number;
+        logger.info('deleted a WAL file that is no longer needed', { path });
+        deletion.onDeleted?.(next.index - 1);
+        this.#delete(deletion);
+        if (this.#isDeleting) return;
+      } else {
+        logger.warn('failed to delete a WAL file', { dir, error: String(error) });
+      }
+      fs.syncDirAsync(dir, (syncError) => {
+        if (syncError !== undefined) logger.warn('failed to sync the WAL directory', { dir, error: syncError.message });
+      });
+      this.#owner.onIdle();
+    });
+  }
+}
