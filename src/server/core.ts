@@ -5,7 +5,7 @@ import type { AnyResponse, Responses } from '#core/apply/applier.ts';
 import type { Command } from '#core/apply/command.ts';
 import { composed, encodeProposal, type Kind, type Proposal } from '#core/apply/proposal.ts';
 import { EMPTY } from '#core/base/bytes.ts';
-import { etcdError } from '#core/base/etcd-error.ts';
+import { etcdError, walDeleted } from '#core/base/etcd-error.ts';
 import type { ConfChange } from '#core/gen/raftpb.ts';
 import { AlarmAction, AlarmType, type ResponseHeader, type ResponseHeaderInit } from '#core/gen/rpc.ts';
 import { NOBODY, type AuthInfo } from '#core/auth/auth-info.ts';
@@ -104,10 +104,10 @@ export class ServerCore {
     this.#deps = deps;
   }
 
-  /** Whether clients are sent to other members because the disk is stalled. Those of a sole voter have nowhere to go, and wait. */
+  /** Whether clients are sent to other members because of a stalled disk or a deleted WAL. Those of a sole voter have nowhere to go. */
   get isUnavailable(): boolean {
     const { disk, node } = this.#deps;
-    return !may({ isStalled: disk.isStalled, isSoleVoter: node.isSoleVoter }, 'serve');
+    return !may({ isStalled: disk.isStalled, isWalDeleted: disk.isWalDeleted, isSoleVoter: node.isSoleVoter }, 'serve');
   }
 
   /** Builds a response header. `revision` must be the revision at which the request read or wrote. */
@@ -243,9 +243,11 @@ export class ServerCore {
   }
 
   /** Returns the new proposal's ID. `client` is undefined for a request that bypasses the queues. */
-  #admit(client?: Caller): bigint {
-    const { node, requestIds } = this.#deps;
+  #admit(client?: Caller, kind?: Command['kind']): bigint {
+    const { disk, node, requestIds } = this.#deps;
     if (this.#stopping) throw etcdError('Stopped');
+    // A login stores nothing, and the snapshot that saves the data may need one.
+    if (disk.isWalDeleted && kind !== 'authenticate') throw walDeleted();
     node.admission.check(client);
     return requestIds.next();
   }
@@ -261,7 +263,7 @@ export class ServerCore {
     const { limits, node, proposals, clock } = this.#deps;
     const command = proposal as Command;
     const client = this.#isUrgent(command) ? undefined : caller;
-    const id = this.#admit(client);
+    const id = this.#admit(client, command.kind);
     const header = { ID: id, username: who.username, authRevision: who.revision };
     const data = encodeProposal(proposal, header);
     if (data.length > limits.requestBytesMax) throw etcdError('RequestTooLarge');

@@ -32,6 +32,8 @@ export interface Conditions {
   readonly isDamaged: boolean;
   /** Writes to its disk do not complete. */
   readonly isStalled: boolean;
+  /** Another program has deleted its open WAL segment. It refuses writes. */
+  readonly isWalDeleted: boolean;
 }
 
 export type Condition = keyof Conditions;
@@ -47,33 +49,34 @@ const WITHOUT_DATABASE = ['awaitsSnapshot', 'awaitsState', 'lacksData', 'isDamag
 const DENIED_BY = {
   /**
    * Vote for any candidate that Raft's own rules accept. No caller asks for this, because the exceptions depend on the
-   * candidate. PeerAdmission enforces the first two conditions, and Raft's core the third (raft/rejoining.ts).
+   * candidate. PeerAdmission enforces the first two conditions, Raft's core the third (raft/rejoining.ts), and
+   * RaftNode.withdraw the last, for leading too.
    */
-  vote: ['isChecking', 'isUnconfirmed', 'isRejoining'],
+  vote: ['isChecking', 'isUnconfirmed', 'isRejoining', 'isWalDeleted'],
   /** Campaign, or accept a leadership transfer. No caller asks for this: Raft's core enforces it (RaftState.promotable). */
-  lead: [...WITHOUT_DATABASE, 'isRejoining', 'isStalled'],
+  lead: [...WITHOUT_DATABASE, 'isRejoining', 'isStalled', 'isWalDeleted'],
   /**
    * Accept client requests. All members are in doubt when an inquiry begins, and shared storage is unreadable for all
    * at once, so refusing clients for either would stop the cluster without proof.
    */
-  serve: ['isStalled'],
+  serve: ['isStalled', 'isWalDeleted'],
   /**
    * Pass /readyz, provided that a linearizable read completes. A member that lacks data passes: only an operator can
    * help it, and it would hold up the rolling upgrade that detects it.
    */
-  reportReady: ['isDamaged', 'isStalled'],
+  reportReady: ['isDamaged', 'isStalled', 'isWalDeleted'],
   /**
    * Send the database to a peer that requests it. An unreadable member tries: the unreadable file may be its WAL, it may
    * have the last database, and after a failed transfer the peer asks another member.
    */
-  supplyDatabase: [...WITHOUT_DATABASE, 'isInDoubt', 'isStalled'],
+  supplyDatabase: [...WITHOUT_DATABASE, 'isInDoubt', 'isStalled', 'isWalDeleted'],
   /**
    * Count as a source of a database, on which a peer may give up its own files. That cannot be undone, so this is denied
    * whenever supplying is, and also if supplying may fail.
    */
-  offerDatabase: [...WITHOUT_DATABASE, 'isInDoubt', 'isStalled', 'isUnreadable'],
+  offerDatabase: [...WITHOUT_DATABASE, 'isInDoubt', 'isStalled', 'isWalDeleted', 'isUnreadable'],
   /** Count as a holder of all committed entries. A scrub ends at its first failed read, so either file may be unreadable. */
-  offerLog: ['isNew', 'isRejoining', 'isUnreadable', 'isDamaged'],
+  offerLog: ['isNew', 'isRejoining', 'isUnreadable', 'isDamaged', 'isWalDeleted'],
 } as const satisfies Record<string, readonly Condition[]>;
 
 export type Action = keyof typeof DENIED_BY;
@@ -81,17 +84,18 @@ export type Action = keyof typeof DENIED_BY;
 /**
  * Whether a member in this status may take the action. The type of `status` requires just the conditions that can deny it.
  *
- * A sole voter leads and serves on a stalled disk, because no other member could. It still fails /readyz, which alerts
+ * A sole voter leads and serves on a stalled disk or a deleted WAL, because no other member could. It still fails /readyz, which alerts
  * the operator, whereas gRPC health follows `serve`, because it makes clients stop sending.
  */
 export function may<A extends Action>(
   status: Pick<MemberStatus, (typeof DENIED_BY)[A][number] | 'isSoleVoter'>,
   action: A,
 ): boolean {
-  const ignoresStall = status.isSoleVoter && (action === 'lead' || action === 'serve');
+  const ignoresDisk = status.isSoleVoter && (action === 'lead' || action === 'serve');
   const conditions: readonly (typeof DENIED_BY)[A][number][] = DENIED_BY[action];
   for (const condition of conditions)
-    if (status[condition] && !(condition === 'isStalled' && ignoresStall)) return false;
+    if (status[condition] && !(ignoresDisk && (condition === 'isStalled' || condition === 'isWalDeleted')))
+      return false;
   return true;
 }
 
@@ -104,7 +108,7 @@ export function isCatchingUp({ isNew, isRejoining, awaitsSnapshot, awaitsState }
 export interface StatusSources {
   readonly raft: Pick<Raft, 'awaitsSnapshot' | 'hasLostLog' | 'isCatchingUp' | 'stateFaults'>;
   readonly node: Pick<MemberStatus, 'isSoleVoter'>;
-  readonly disk: Pick<Conditions, 'isStalled'>;
+  readonly disk: Pick<Conditions, 'isStalled' | 'isWalDeleted'>;
   /** undefined if the member started past its initial state. */
   readonly admission: Pick<Conditions, 'isChecking' | 'isUnconfirmed'> | undefined;
   readonly integrity: Pick<Conditions, 'awaitsState' | 'isDamaged' | 'isDiffering' | 'isInDoubt' | 'isUnreadable'>;
@@ -124,6 +128,7 @@ export function statusOf({ raft, node, disk, admission, integrity }: StatusSourc
     isDiffering: integrity.isDiffering,
     isUnreadable: integrity.isUnreadable,
     isStalled: disk.isStalled,
+    isWalDeleted: disk.isWalDeleted,
     isSoleVoter: node.isSoleVoter,
   };
 }

@@ -177,6 +177,11 @@ class NodeFile implements File {
     return fs.fstatSync(this.#fd).size;
   }
 
+  linksAsync(done: (links: number | undefined) => void): void {
+    this.#underWay++;
+    fs.fstat(this.#fd, (error, stats) => this.#ended(error, () => done(error === null ? stats.nlink : undefined)));
+  }
+
   sync(): void {
     fs.fdatasyncSync(this.#fd);
   }

@@ -1,18 +1,25 @@
 /** The checks that come before every handler, in etcd's order (etcd-behaviour §4): learner, client-api-version, hasleader. */
 
-import { diskStalled, etcdError } from '#core/base/etcd-error.ts';
+import { diskStalled, etcdError, walDeleted, type EtcdError } from '#core/base/etcd-error.ts';
 import { fromBinaryString } from '#core/base/bytes.ts';
 import { utf8IsValid } from '#core/base/utf8.ts';
 import { HealthService, LeaseService, MaintenanceService } from '#core/gen/services.ts';
-import type { CallEnvironment } from './call-environment.ts';
+import type { AdmissionState, CallEnvironment } from './call-environment.ts';
 import type { Method } from './service-registry.ts';
 import type { RpcMetadata } from './transport.ts';
 
 /** What a member with a stalled disk still serves. Renewals need no disk, and a client with one endpoint would lose its leases. */
-export const SERVED_WHILE_STALLED: ReadonlySet<string> = new Set([
+const SERVED_WHILE_STALLED: ReadonlySet<string> = new Set([
   LeaseService.methods.LeaseKeepAlive.path,
   MaintenanceService.methods.Status.path,
   MaintenanceService.methods.MoveLeader.path,
+  ...Object.values(HealthService.methods).map(({ path }) => path),
+]);
+
+/** A member that has left Raft knows no leader to renew leases, but may hold the last copy of the data. */
+const SERVED_WITHOUT_WAL: ReadonlySet<string> = new Set([
+  MaintenanceService.methods.Snapshot.path,
+  MaintenanceService.methods.Status.path,
   ...Object.values(HealthService.methods).map(({ path }) => path),
 ]);
 
@@ -29,7 +36,14 @@ export function admit(
   if (!isUtf8(version)) throw etcdError('InvalidClientAPIVersion');
   env.metrics.clientRequest(type, version);
   if (requiresLeader(metadata) && !env.member.hasLeader()) throw etcdError('NoLeader');
-  if (env.member.isUnavailable?.() === true && !SERVED_WHILE_STALLED.has(method.path)) throw diskStalled();
+  const refusal = env.member.isUnavailable?.() === true ? refusalOf(env.member, method.path) : undefined;
+  if (refusal !== undefined) throw refusal;
+}
+
+/** The error with which an unavailable member refuses the method. undefined if it still serves it. */
+export function refusalOf(member: AdmissionState, path: string): EtcdError | undefined {
+  if (member.isWalDeleted?.() === true) return SERVED_WITHOUT_WAL.has(path) ? undefined : walDeleted();
+  return SERVED_WHILE_STALLED.has(path) ? undefined : diskStalled();
 }
 
 export function requiresLeader(metadata: RpcMetadata): boolean {

@@ -13,8 +13,9 @@ import type { RpcTracer } from './rpc-tracer.ts';
 export interface AdmissionState {
   hasLeader(): boolean;
   isLearner(): boolean;
-  /** Whether the member refuses clients because its disk is stalled. Default: never. */
+  /** Whether the member refuses clients because its disk is stalled or its WAL is deleted. Default: never. */
   isUnavailable?(): boolean;
+  isWalDeleted?(): boolean;
 }
 
 export interface CallEnvironment {

@@ -5,10 +5,10 @@
 
 import { Refusals } from '#server/callers/refusals.ts';
 import { LimitedLogger } from '#server/limited-logger.ts';
-import { Code, diskStalled, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
-import { SERVED_WHILE_STALLED } from './admission.ts';
+import { refusalOf } from './admission.ts';
 import type { CallEnvironment, AdmissionState } from './call-environment.ts';
 import { DeadlineWheel } from './deadline-wheel.ts';
 import { LeaderMonitor } from './leader-monitor.ts';
@@ -101,9 +101,12 @@ export class Dispatcher implements CallOpener {
     return call;
   }
 
-  /** Ends the streams that a member with a stalled disk does not serve, so that their clients move to another endpoint. */
+  /** Ends the streams that an unavailable member does not serve, so that their clients move to another endpoint. */
   endStalledStreams(): void {
-    for (const call of this.#openStreams) if (!SERVED_WHILE_STALLED.has(call.path)) call.cancelWith(diskStalled());
+    for (const call of this.#openStreams) {
+      const refusal = refusalOf(this.#env.member, call.path);
+      if (refusal !== undefined) call.cancelWith(refusal);
+    }
   }
 
   /**

@@ -126,6 +126,14 @@ export function diskStalled(): EtcdError {
   return new EtcdError(Code.Unavailable, `${PREFIX}the disk of this member is stalled, use another endpoint`);
 }
 
+/** As diskStalled(), for a member whose WAL was deleted while it runs. */
+export function walDeleted(): EtcdError {
+  return new EtcdError(
+    Code.Unavailable,
+    `${PREFIX}the WAL of this member was deleted, save a snapshot before you stop it`,
+  );
+}
+
 /** Rebuilds an error received from another member. Only its code and text are sent over the wire. */
 export function receivedError(code: Code, text: string): EtcdError {
   names ??= new Map(Object.entries(TABLE).map(([name, [, message]]) => [PREFIX + message, name as EtcdErrorName]));

@@ -57,6 +57,8 @@ export interface File {
   /** Sets the length; new bytes read as zero. */
   truncate(lengthBytes: number): void;
   size(): number;
+  /** The number of the file's names, read off the caller's thread. undefined after an error. */
+  linksAsync?(done: (links: number | undefined) => void): void;
   /** Returns when all that was written is on disk (fdatasync). */
   sync(): void;
   /** As `sync`, off the caller's thread; `done` gets the error, if any. Writes may go on meanwhile; those are not covered. */

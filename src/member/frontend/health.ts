@@ -1,7 +1,7 @@
 /** The server's implementations of HealthSource. */
 import { rangeOf } from '#core/apply/range-of.ts';
 import { EMPTY } from '#core/base/bytes.ts';
-import { diskStalled } from '#core/base/etcd-error.ts';
+import { diskStalled, walDeleted } from '#core/base/etcd-error.ts';
 import { AlarmType } from '#core/gen/rpc.ts';
 import type { HealthSource } from '#adapters/http/health-source.ts';
 import { SELF } from '#server/callers/caller.ts';
@@ -44,6 +44,10 @@ export class ServerHealth implements HealthSource {
     return this.#server.core.isUnavailable;
   }
 
+  isWalDeleted(): boolean {
+    return this.#server.disk.isWalDeleted;
+  }
+
   /** Liveness. A restart does not cure a stalled disk, and a read from it could block the main thread. */
   async serializableRead(): Promise<unknown> {
     return this.#server.disk.isStalled ? undefined : this.#read(true);
@@ -68,6 +72,7 @@ export class ServerHealth implements HealthSource {
   #refusal(): Error | undefined {
     const status = this.#status();
     if (may(status, 'reportReady')) return undefined;
+    if (status.isWalDeleted) return walDeleted();
     return status.isStalled ? diskStalled() : new Error('the member is restarting to repair damaged data');
   }
 

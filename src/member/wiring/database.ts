@@ -46,7 +46,7 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
   const { deps, state, consensus, services } = made;
   const { config, clock, logger, metrics, platform } = deps;
   const { store, buffer, cluster } = state;
-  const { jobs } = services;
+  const { jobs, server } = services;
   const flusher = makeFlusher(made, integrity);
   const snapshotSpace = makeSnapshotSpace(made);
   return {
@@ -100,8 +100,10 @@ export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database
         return memoryOf(platform).snapshotPinBytes;
       },
       threads: {
-        write: (local, path, meta) => new WorkerJob(services.server, { kind: 'snapshot', path, meta }, local),
-        stream: (order) => streamSnapshot(services.server, order),
+        write: (local, path, meta) =>
+          server.disk.isWalDeleted ? local : new WorkerJob(server, { kind: 'snapshot', path, meta }, local),
+        // A thread opens the database by its name, which may now be that of another file.
+        stream: (order) => (server.disk.isWalDeleted ? undefined : streamSnapshot(server, order)),
         databaseBytes: () => state.backend.sizeBytes(),
       },
       meta: () => {

@@ -20,6 +20,7 @@ import type { ClusterApi } from '#server/api/cluster-api.ts';
 import type { Compactor } from '#server/state/compactor.ts';
 import type { Server, ServerCore } from '#server/core.ts';
 import type { SlowDiskDetector } from '#server/disk/slow-disk-detector.ts';
+import { withdrawOnDeletedWal } from '#server/disk/deleted-wal.ts';
 import { StallFailover } from '#server/disk/stall-failover.ts';
 import type { Flusher } from '#server/state/flusher.ts';
 import type { WalTrimmer } from '#server/state/wal-trimmer.ts';
@@ -101,6 +102,7 @@ export class LocalMember {
     this.integrity = integrity;
     this.#exchange = makePeerExchange(made, () => this.status());
     this.#entryHandler = makeEntryHandler(made, scope.signal);
+    withdrawOnDeletedWal(services.server);
     this.#failover = makeFailover(deps, services.server, consensus.raft, database.flusher);
     this.#scope = scope;
     this.#deps = deps;

@@ -1,6 +1,6 @@
 /** Step 4 of building a member: the exchange of Raft messages and snapshots with its peers. */
 import { must } from '#core/base/assert.ts';
-import { diskStalled } from '#core/base/etcd-error.ts';
+import { diskStalled, walDeleted } from '#core/base/etcd-error.ts';
 import type { SnapshotMetadata } from '#core/gen/raftpb.ts';
 import type { RaftNodePartners } from '#server/raft/raft-node.ts';
 import { HistoryGuard } from '#server/peers/history-guard.ts';
@@ -55,6 +55,7 @@ export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberSta
   const { memberId, cluster, lessor, store, backend } = state;
   const { transport, calls, raft, node, applyLoop, membership } = consensus;
   const { jobs, server, clusterApi, leaseApi } = services;
+  const { flusher, snapshotSpace: space } = database;
   const streams = new StreamQueries({ memberId, runId: Math.floor(clock.wallMs()), transport });
   const admission = peerAdmission(state, {
     appliedIndex: () => raft.appliedIndex,
@@ -74,13 +75,7 @@ export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberSta
     feed: logFeed,
     snapshots: database.snapshots,
     log: consensus.logBarrier,
-    images: new DatabaseImages({
-      space: database.snapshotSpace,
-      backend,
-      flusher: database.flusher,
-      clock,
-      verify: () => integrity.scrubber.verifyNow(),
-    }),
+    images: new DatabaseImages({ backend, flusher, clock, space, verify: () => integrity.scrubber.verifyNow() }),
     metadata: () => appliedNow(consensus),
     cluster,
     transport,
@@ -170,6 +165,7 @@ function snapshotStore(
   return async (metadata, database, isImage, sender) => {
     // Storing it would block the main thread.
     if (services.server.disk.isStalled) throw diskStalled();
+    if (services.server.disk.isWalDeleted) throw walDeleted();
     integrity.beforeSnapshot();
     const openImage = isImage ? open : undefined;
     await storeIncoming(files, databaseDir, metadata, database, { openImage, measures: deps });

@@ -142,6 +142,7 @@ function makeStallDetector(deps: MemberDeps, state: MemberState, commits: WriteP
     wal: state.walProgress,
     commits,
     commitBytes: () => state.buffer.flushingBytes,
+    checkWalDeleted: (done) => state.log.checkDeleted?.(done),
     probe: (onStep) => probeDisk(deps.platform.files, probePath, onStep),
   });
 }

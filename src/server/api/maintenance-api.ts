@@ -1,7 +1,7 @@
 /** The Maintenance service: alarms, status, hashes and defragmentation. */
 import type { CopyCheck } from '#core/mvcc/backend.ts';
 import { composed } from '#core/apply/proposal.ts';
-import { diskStalled, etcdError } from '#core/base/etcd-error.ts';
+import { diskStalled, etcdError, walDeleted } from '#core/base/etcd-error.ts';
 import {
   AlarmAction,
   AlarmType,
@@ -200,6 +200,7 @@ export class MaintenanceApi {
     const { node, alarms, disk } = this.#deps;
     const errors = node.leader === 0n ? [etcdError('NoLeader').message] : [];
     if (disk.isStalled) errors.push(diskStalled().message);
+    if (disk.isWalDeleted) errors.push(walDeleted().message);
     for (const { memberID, alarm } of alarms.list(AlarmType.NONE)) {
       const name = Object.entries(AlarmType).find(([, value]) => value === alarm)?.[0] ?? String(alarm);
       errors.push(`memberID:${memberID} alarm:${name} `);

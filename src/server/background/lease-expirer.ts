@@ -71,7 +71,7 @@ export class LeaseExpirer {
   #mayExpire(): boolean {
     const { disk, lessor, limits, clock, node } = this.#deps;
     this.#noteStall();
-    if (disk.isStalled || disk.isWalWaiting) return false;
+    if (disk.isStalled || disk.isWalWaiting || disk.isWalDeleted) return false;
     if (node.awaitsRejoin) return false;
     if (this.#hasStalled) lessor.extend(limits.electionMs, clock.monotonicMs());
     this.#hasStalled = false;

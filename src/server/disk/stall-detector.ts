@@ -4,6 +4,8 @@
  * The WAL writes in bounded steps, so its own operations show progress. A database commit is one opaque call that may take long on a
  * healthy disk. While it lasts, small probe writes beside the database show whether the disk still responds. The same applies
  * while a defragmentation or a snapshot installation suspends commits. A full disk fails writes instead of holding them, so it is no stall.
+ *
+ * The same poll notices a deleted WAL (deleted-wal.ts).
  */
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
@@ -39,6 +41,8 @@ export interface StallDetectorDeps {
   readonly commitBytes: () => number;
   /** Makes a small durable write beside the database; calls back after each step that the disk completes, even with an error. */
   readonly probe: (onStep: (isDone?: boolean) => void) => void;
+  /** See DurableLog.checkDeleted. */
+  readonly checkWalDeleted?: (done: (isDeleted: boolean) => void) => void;
 }
 
 export class StallDetector {
@@ -55,6 +59,7 @@ export class StallDetector {
   /** Time since a probe returned or the pending commit or hold began, whichever was later. */
   #sinceProbeMs = 0;
   #isProbing = false;
+  #walFile: 'present' | 'checking' | 'deleted' = 'present';
   #walWaitedMs = 0;
   #polledMs = 0;
   #slowUntilMs = -Infinity;
@@ -77,6 +82,11 @@ export class StallDetector {
     return this.#health === 'stalled';
   }
 
+  /** Once set, it stays set. */
+  get isWalDeleted(): boolean {
+    return this.#walFile === 'deleted';
+  }
+
   /** A WAL write has made no progress for some polls. It may yet turn out to be a stall. */
   get isWalWaiting(): boolean {
     return this.#walWaitedMs >= SUSPECT_AFTER_MS;
@@ -86,7 +96,7 @@ export class StallDetector {
     return this.#stalled.includes(writer);
   }
 
-  /** Calls `listener` after each change of `health`. The returned function unsubscribes. */
+  /** Calls `listener` after each change of `health` or `isWalDeleted`. The returned function unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
@@ -105,6 +115,17 @@ export class StallDetector {
     this.#cancelPoll = this.#deps.clock.after(POLL_MS, () => {
       this.#arm();
       this.#poll();
+      this.#checkWalFile();
+    });
+  }
+
+  /** One check at a time, so that a hung volume takes one thread of the pool. */
+  #checkWalFile(): void {
+    if (this.#walFile !== 'present') return;
+    this.#walFile = 'checking';
+    this.#deps.checkWalDeleted?.((isDeleted) => {
+      this.#walFile = isDeleted ? 'deleted' : 'present';
+      if (isDeleted) for (const listener of this.#listeners) listener();
     });
   }
 

@@ -65,7 +65,7 @@ export class StallFailover {
   /** Repeats while the stall lasts: an election that began before it may still make this member the leader. */
   #attempt(): void {
     const { core, disk, node } = this.#deps;
-    this.#isActive = core.isUnavailable && !this.#isStopped;
+    this.#isActive = core.isUnavailable && !disk.isWalDeleted && !this.#isStopped;
     if (!this.#isActive) return;
     const target = node.isLeader ? this.#successors().find((id) => !this.#tried.has(id)) : undefined;
     if (target !== undefined) {

@@ -312,7 +312,9 @@ export class Integrity {
   }
 
   #beginVerification(pace: ScrubPace | undefined): Verification | undefined {
-    const { isDamaged, isStalled } = this.#deps.status();
+    const { isDamaged, isStalled, isWalDeleted } = this.#deps.status();
+    // A finding would restart the process, whose open files may be the last copy.
+    if (isWalDeleted) return undefined;
     // Opening a file on a stalled disk would block this thread.
     return isDamaged || isStalled ? undefined : this.#deps.files.beginVerification?.(pace);
   }
@@ -331,6 +333,7 @@ export class Integrity {
 
   /** An outdated index block may have caused the differing results. The revisions are then wrong, although they verify. */
   #reportFinding(finding: Finding): void {
+    if (this.#deps.status().isWalDeleted) return;
     if (finding.isUnreadable === true) return void this.#unreadable.failed(finding);
     const { cluster, memberId } = this.#deps.server;
     const hasDiverged = finding.areRevisionsSound === true && this.isInDoubt;

@@ -74,6 +74,12 @@ export interface DurableLog {
   usage(): LogUsage;
 
   /**
+   * Whether another program has deleted the open segment. Appends then still complete, so that the member can hand out
+   * its state, but nothing survives the process. `done` may be called synchronously.
+   */
+  checkDeleted?(done: (isDeleted: boolean) => void): void;
+
+  /**
    * Retains the segments with entries after `index` despite release(), for a follower that is receiving a snapshot. The
    * number of retained segments is bounded. `undefined` ends the hold.
    */

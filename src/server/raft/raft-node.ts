@@ -82,6 +82,7 @@ export class RaftNode {
   #scheduled = false;
   #pumping = false;
   #stopped = false;
+  #hasWithdrawn = false;
   #cancelTick: (() => void) | undefined;
   /** The leader in the previous SoftState. */
   #lastLeader = NONE;
@@ -228,7 +229,7 @@ export class RaftNode {
    * is called with the snapshot's index or a later one. Resolves with false if Raft ignores the snapshot.
    */
   async installSnapshot(message: Message): Promise<boolean> {
-    if (this.#stopped || this.#partners === undefined) throw new Error('not running');
+    if (this.#isSilent() || this.#partners === undefined) throw new Error('not running');
     const marked = new Promise<void>((resolve) => {
       this.#onSnapshotMarked = resolve;
     });
@@ -288,7 +289,7 @@ export class RaftNode {
 
   /** Processes a peer's message, or drops it before start(). Messages of one event-loop iteration share a Ready. */
   step(message: Message): void {
-    if (this.#stopped || this.#partners === undefined) return;
+    if (this.#isSilent() || this.#partners === undefined) return;
     this.#missedElections.noteMessage(message);
     // The leader cannot know that this member applies slowly. It sends the entries again, as after a loss.
     if (message.type === MessageType.MsgApp && message.entries.length > 0 && this.#isLogFull()) return;
@@ -389,12 +390,21 @@ export class RaftNode {
     this.#reads.tick(Infinity);
   }
 
+  /** Drops all messages from now on, unless it is the sole voter. A leader then steps down for lack of a quorum. */
+  withdraw(): void {
+    this.#hasWithdrawn = true;
+  }
+
   stop(): void {
     this.#stopped = true;
     this.#cancelTick?.();
     this.#reads.stop();
     this.#fastFailover.stop();
     this.#commitCoalescer.stop();
+  }
+
+  #isSilent(): boolean {
+    return this.#stopped || (this.#hasWithdrawn && !this.isSoleVoter);
   }
 
   /** Only entries that will be applied without further ones can fill the log, so that waiting cannot deadlock. */
@@ -513,7 +523,7 @@ export class RaftNode {
   }
 
   #send(messages: readonly Message[]): void {
-    if (messages.length === 0 || this.#stopped) return;
+    if (messages.length === 0 || this.#isSilent()) return;
     const { send, sendSnapshot } = this.#running();
     const snapshots = messages.filter(({ type }) => type === MessageType.MsgSnap);
     send(snapshots.length === 0 ? messages : messages.filter(({ type }) => type !== MessageType.MsgSnap));

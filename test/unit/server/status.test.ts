@@ -26,6 +26,7 @@ const DENIED: Record<Condition, Action[]> = {
   isUnreadable: ['offerDatabase', 'offerLog'],
   isDamaged: ['lead', 'reportReady', 'supplyDatabase', 'offerDatabase', 'offerLog'],
   isStalled: ['lead', 'serve', 'reportReady', 'supplyDatabase', 'offerDatabase'],
+  isWalDeleted: ACTIONS,
 };
 const CONDITIONS = Object.keys(DENIED) as Condition[];
 
@@ -121,6 +122,9 @@ describe.each([...CONDITIONS, 'normal' as const])('a member in the condition %s'
   test('has a status with only that condition', () => {
     expect(memberIn(condition).status).toEqual(condition === 'normal' ? statusWith() : statusWith(condition));
   });
+
+  // RaftNode enforces this one, and deleted-wal.long.test.ts checks that.
+  if (condition === 'isWalDeleted') return;
 
   test('grants a vote exactly if its status permits voting', () => {
     const { status, votes } = memberIn(condition);

@@ -42,6 +42,7 @@ export class SegmentFile {
   /** The write or close that waits for the fill in flight. */
   #afterFill: (() => void) | undefined;
   #writing = false;
+  #hadLink = false;
   #writes = 0;
   #meanWriteBytes = 0;
 
@@ -67,6 +68,18 @@ export class SegmentFile {
     } else {
       this.#write(bytes, done);
     }
+  }
+
+  /**
+   * Some file systems report a link count of 0 for every file, so only a count that has fallen to 0 proves a deletion.
+   * Make the first call once the file has its final name. `done` may be called synchronously.
+   */
+  checkDeleted(done: (isDeleted: boolean) => void): void {
+    if (this.#file.linksAsync === undefined) return done(false);
+    this.#file.linksAsync((links) => {
+      this.#hadLink ||= (links ?? 0) > 0;
+      done(this.#hadLink && links === 0);
+    });
   }
 
   /** Starts to fill the next step, unless enough is filled. */

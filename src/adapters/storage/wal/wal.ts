@@ -87,6 +87,7 @@ export class Wal implements DurableLog {
   /** See limitSegments(). */
   #shortBytes = Infinity;
   #writtenBytes = 0;
+  #isDeleted = false;
   /** Sequence number of the file that was prepared last, or that could not be. */
   #preparedSeq = 0;
   #busy = false;
@@ -104,7 +105,7 @@ export class Wal implements DurableLog {
     this.#encoder = new RecordEncoder(end.crc);
     this.#metadataBytes = end.metadataBytes;
     this.#segments = new SegmentList(options, end.segments, {
-      isOpen: () => this.#accepts(),
+      isOpen: () => this.#accepts() && !this.#isDeleted,
       onIdle: () => this.#closeIfIdle(),
     });
     this.#file = file;
@@ -115,6 +116,7 @@ export class Wal implements DurableLog {
     this.#position = file.offset;
     this.#segments.markIndex = end.markIndex;
     file.fillAhead();
+    file.checkDeleted(() => {});
   }
 
   append(hardState: HardState | undefined, entries: readonly EntryInit[], mode: AppendMode, done: LogDone): void {
@@ -164,6 +166,16 @@ export class Wal implements DurableLog {
 
   usage(): LogUsage {
     return { ...this.#segments.usage(), writtenBytes: this.#writtenBytes };
+  }
+
+  checkDeleted(done: (isDeleted: boolean) => void): void {
+    if (this.#isDeleted || this.#closed) return done(this.#isDeleted);
+    const file = this.#file;
+    file.checkDeleted((isDeleted) => {
+      // A file that has ended meanwhile may have been trimmed.
+      this.#isDeleted ||= isDeleted && file === this.#file;
+      done(this.#isDeleted);
+    });
   }
 
   hold(index: number | undefined): void {
@@ -333,15 +345,30 @@ export class Wal implements DurableLog {
     const startMs = this.#options.clock.monotonicMs();
     this.#options.progress?.begin();
     const { begins, bytes } = part;
-    if (begins === undefined) {
+    const append = (): void =>
       this.#file.write(bytes, (error) => {
         if (error === undefined) this.#wrote(bytes, startMs);
         done(error);
       });
-      return;
-    }
+    if (begins === undefined) return append();
+    // After a deletion, a new file would hide the loss, and a failure to create it would end the process.
+    const unlessDeleted = (next: () => void): void => this.checkDeleted((isDeleted) => (isDeleted ? append() : next()));
+    unlessDeleted(() =>
+      this.#writeNewFile(begins, bytes, startMs, (error) =>
+        error === undefined ? done(undefined) : unlessDeleted(() => done(error)),
+      ),
+    );
+  }
+
+  #writeNewFile(
+    begins: SegmentName,
+    bytes: Uint8Array,
+    startMs: number,
+    done: (error: Error | undefined) => void,
+  ): void {
     this.#maker.make(begins, bytes, (error, file) => {
       if (file === undefined) return done(error);
+      file.checkDeleted(() => {});
       const full = this.#file;
       this.#file = file;
       file.limitBytes = full.limitBytes;

@@ -15,6 +15,7 @@ export function statusWith(...conditions: (Condition | 'isSoleVoter')[]): Member
     isUnreadable: false,
     isDamaged: false,
     isStalled: false,
+    isWalDeleted: false,
     isSoleVoter: false,
   };
   for (const condition of conditions) status[condition] = true;

@@ -326,7 +326,7 @@ describe('WAL segments', () => {
       const wal = tenShortSegments(3);
       mark(wal, 10);
       release(wal, 10);
-      expect(names()).toHaveLength(7 + 1);
+      expect(names()).toHaveLength(8 + 1);
       fs.crash();
       Object.assign(fs, { allocatedBytes: () => 600 });
       release(openWal(options({ segmentBytes: 2000, filesMax: 2 }), undefined).wal, 10);
