@@ -20,7 +20,7 @@ export function withdrawOnDeletedWal({
     proposals.expire(Infinity);
     const advice = node.isSoleVoter
       ? 'do not stop it before `etcdctl snapshot save` has saved its data'
-      : 'if the other members are healthy, restart it with an empty data directory; otherwise save a snapshot first';
+      : 'if the other members are healthy, replace it; otherwise save a snapshot first';
     logger.error(`the WAL of this member was deleted, so it refuses writes: ${advice}`);
   });
 }

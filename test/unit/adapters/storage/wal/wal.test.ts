@@ -574,6 +574,7 @@ describe('a disk that may hang', () => {
           (_, name: string) =>
           (...args: unknown[]) => {
             if (!name.endsWith('Async') && name !== 'close') blocking.push(name);
+            if (name === 'linksAsync') return loop.defer(() => (args[0] as (links: number) => void)(1));
             if (name === 'createAsync') {
               const done = args[2] as FileCreated;
               args[2] = (error: Error | undefined, file?: File) => done(error, file && watched(file));
