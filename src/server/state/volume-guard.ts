@@ -272,7 +272,8 @@ export class VolumeGuard {
   #sample(): void {
     const { clock, volumes, liveKeys, fileBytes } = this.#deps;
     const nowMs = clock.monotonicMs();
-    if (nowMs - this.#sampledMs < SAMPLE_MS) return;
+    // A defragmentation takes the free pages away at once, so the headroom must shrink at once too.
+    if (nowMs - this.#sampledMs < SAMPLE_MS && this.#headroomBytes <= HEADROOM_FILE_SHARE * fileBytes()) return;
     const { writtenBytes = 0, trimmableBytes = 0 } = this.#deps.logUsage?.() ?? {};
     this.#recentBytes *= Math.exp((this.#sampledMs - nowMs) / MARGIN_MS);
     this.#recentBytes += writtenBytes - this.#loggedBytes;

@@ -210,3 +210,11 @@ test('the retained WAL counts as available to writes, but not to a temporary fil
   state.log.trimmableBytes = 200 * MIB;
   expect([guard.availableBytes, guard.spillBytesMax, guard.isNearlyFull]).toEqual([250 * MIB, 18 * MIB, false]);
 });
+
+test('a write right after a defragmentation is not held to the headroom of the former file', () => {
+  const { state, guard } = setUp({ freeBytes: 140 * MIB, totalBytes: 1000 * MIB });
+  state.fileBytes = 800 * MIB;
+  guard.refresh();
+  state.fileBytes = MIB;
+  expect(guard.hasRoom(1000)).toBe(true);
+});
