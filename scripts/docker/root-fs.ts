@@ -52,7 +52,8 @@ function sharedLibraries(): string[] {
 
 function writeSystemFiles(): void {
   const etc = join(rootFs, 'etc');
-  mkdirSync(etc, { recursive: true });
+  // Node prints a complaint if this folder is missing.
+  mkdirSync(join(etc, 'ssl/certs'), { recursive: true });
   writeFileSync(join(etc, 'passwd'), `${ROOT_USER}\n${PLAIN_USER}\n`);
   writeFileSync(join(etc, 'group'), `root:x:0:\nquorate:x:${PLAIN_USER_ID}:\n`);
   writeFileSync(join(etc, 'nsswitch.conf'), 'hosts: files dns\n');

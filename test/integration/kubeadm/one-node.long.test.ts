@@ -93,6 +93,8 @@ describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 
     cp1.images.delete(RELEASE_IMAGE);
     await cp1.kubelet.stopMember('SIGKILL');
     const output = await cp1.run('revert', ...APPLY);
+    expect(output.match(/the kubelet waits for its API server/g)).toHaveLength(1);
+    expect(output).toMatch(/stay in \S+etcd-original/);
     expect(output.includes('offline')).toBe(!etcdIsAtLeast('3.7'));
     const [saved] = readdirSync(cp1.path('var/backups/quorate')).filter((name) => name.startsWith('before-revert'));
     expect(existsSync(cp1.path(`var/backups/quorate/${saved}/data/member/wal`))).toBe(true);
