@@ -9,7 +9,7 @@ import { MemoryPool } from '#server/callers/memory-pool.ts';
 
 test('large messages wait for their memory, then arrive in order and return it', async () => {
   const pool = new MemoryPool(new NodeClock(), 100_000_000);
-  const others = pool.requests.charge(pool.requests.limitBytes);
+  const others = pool.requests.charge(pool.spareBytes);
   const held = new ExchangeMemory(pool, { abort() {} });
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   await once(server, 'listening');
