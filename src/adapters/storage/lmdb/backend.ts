@@ -74,6 +74,8 @@ export class LmdbBackend implements StoredBackend {
   readonly #formers = new Map<Environment, RewrittenFile>();
   /** Aborted once the first file is closed or replaced. A later file has just passed through the page cache. */
   readonly #warming = new AbortController();
+  /** True until the warm-up has read the file, or has found it cached. */
+  #isCold = false;
   #rewriting: Rewriting | undefined;
 
   constructor(
@@ -97,7 +99,11 @@ export class LmdbBackend implements StoredBackend {
   /** The view may already include the commit in flight, but never only a part of it. */
   view(): BackendView {
     this.#assertUsable();
-    const view = new LmdbView(this.#environment, (closed) => this.#viewClosed(closed));
+    const view = new LmdbView(
+      this.#environment,
+      (closed) => this.#viewClosed(closed),
+      () => this.#isCold,
+    );
     this.#views.add(view);
     return view;
   }
@@ -160,7 +166,10 @@ export class LmdbBackend implements StoredBackend {
     const bytesMax = this.#availableMemoryBytes();
     if (this.sizeInUseBytes() > bytesMax) return onEnd(0);
     const { signal } = this.#warming;
-    void warmUp({ path: this.#options.path, fd: this.#environment.fd, bytesMax, signal }).then(onEnd);
+    this.#isCold = true;
+    void warmUp({ path: this.#options.path, fd: this.#environment.fd, bytesMax, signal })
+      .finally(() => (this.#isCold = false))
+      .then(onEnd);
   }
 
   image(): BackendImage {

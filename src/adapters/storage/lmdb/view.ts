@@ -1,20 +1,22 @@
 /** A read transaction of a data file as a BackendView. */
 import { assert } from '#core/base/assert.ts';
 import type { BackendView, ValueVisitor, Cursor, Table } from '#core/mvcc/backend.ts';
-import { LmdbCursor } from './cursor.ts';
 import type { Environment } from './environment.ts';
 import { lastRow } from './last-row.ts';
 import { getLong, isLongKey } from './long-keys.ts';
 import { visitValue, nativeGet, takeValue, type NativeTxn } from './native/native.ts';
 import { RawCursors } from './native/raw-cursor.ts';
+import { PreloadingCursor } from './preloading-cursor.ts';
 
 export class LmdbView implements BackendView {
   readonly environment: Environment;
   readonly #txn: NativeTxn;
   readonly #cursors: RawCursors;
   readonly #closed: (view: LmdbView) => void;
+  readonly #coldFd: () => number | undefined;
 
-  constructor(environment: Environment, closed: (view: LmdbView) => void) {
+  constructor(environment: Environment, closed: (view: LmdbView) => void, isCold: () => boolean) {
+    this.#coldFd = () => (isCold() ? environment.fd : undefined);
     this.environment = environment;
     this.#txn = environment.beginTxn();
     this.#cursors = new RawCursors(environment, this.#txn);
@@ -42,7 +44,7 @@ export class LmdbView implements BackendView {
   }
 
   cursor(table: Table): Cursor {
-    return new LmdbCursor(this.#cursors, table);
+    return new PreloadingCursor(this.#cursors, table, this.#coldFd);
   }
 
   last(table: Table, before?: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined {

@@ -6,8 +6,8 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { readNewestCommit } from './meta-pages.ts';
 import { usedChunks } from './page-audit.ts';
 
-/** With the kernel's read-ahead, a page fault or a write to the WAL queues behind about twice this much. */
-const READ_BYTES = 512 * 1024;
+/** A request's read or a write to the WAL queues behind this much. */
+const READ_BYTES = 1024 ** 2;
 /** The number of used pages that are read to learn whether the file is cached. */
 const PROBES = 16;
 /** A smaller database is cached after a few page faults. */
@@ -36,7 +36,8 @@ export async function warmUp(options: WarmUpOptions): Promise<number> {
     file = await open(path, 'r');
     if (await isCached(file, positions, diskReads)) return 0;
     const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
-    for (const position of positions) {
+    // In ascending order, the kernel's read-ahead would queue several more requests.
+    for (const position of positions.toReversed()) {
       if (signal.aborted) break;
       readBytes += (await file.read(buffer, 0, READ_BYTES, position)).bytesRead;
     }

@@ -1,8 +1,9 @@
 import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
+import { PageFile } from '#adapters/storage/lmdb/reader/page-file.ts';
 import { warmUp, type WarmUpOptions } from '#adapters/storage/lmdb/warm-up.ts';
 import { bytes, commit } from '../../../../conformance/backend/support.ts';
 
@@ -34,7 +35,7 @@ afterAll(() => {
 test('reads the used pages of a cold file, and skips the free ones', async () => {
   const readBytes = await warmUp(cold);
   expect(readBytes).toBeGreaterThan(10 * MIB);
-  expect(readBytes).toBeLessThan(13 * MIB);
+  expect(readBytes).toBeLessThan(14 * MIB);
 });
 
 test.each<[string, Partial<WarmUpOptions>]>([
@@ -44,4 +45,27 @@ test.each<[string, Partial<WarmUpOptions>]>([
   ['cannot be opened', { path: '' }],
 ])('reads nothing of a file that %s', async (_, options) => {
   expect(await warmUp({ ...cold, ...options })).toBe(0);
+});
+
+test('only during the warm-up, a seek loads its value with plain reads, and ignores their errors', async () => {
+  const backend = openLmdbBackend({ path: cold.path, availableMemoryBytes: () => Infinity });
+  const view = backend.view();
+  const cursor = view.cursor('rev');
+  const reads = vi.spyOn(PageFile.prototype, 'readBytes');
+  const mibReadBySeek = () => {
+    reads.mockClear();
+    expect([cursor.seek(bytes(5)), cursor.key[0], cursor.value.length]).toEqual([true, 15, MIB]);
+    return Math.round(reads.mock.calls.reduce((sum, [, length]) => sum + length, 0) / MIB);
+  };
+  const warmed = new Promise((resolve) => backend.warmUp(resolve));
+  expect(mibReadBySeek()).toBe(1);
+  reads.mockImplementationOnce(() => {
+    throw new Error('EIO');
+  });
+  expect(mibReadBySeek()).toBe(0);
+  await warmed;
+  expect(mibReadBySeek()).toBe(0);
+  reads.mockRestore();
+  view.close();
+  backend.close();
 });
