@@ -20,7 +20,7 @@ const RESPONSE_TAG = 0x0a;
 export interface RangeStreamDeps {
   readonly server: Pick<
     Server,
-    'core' | 'authenticator' | 'jobs' | 'limits' | 'logger' | 'rangeGate' | 'readers' | 'store'
+    'core' | 'authenticator' | 'jobs' | 'limits' | 'logger' | 'rangeGate' | 'readers' | 'storage' | 'store'
   >;
   readonly admission: ReadAdmission;
   readonly pool: MemoryPool;

@@ -51,11 +51,13 @@ export function isLong(
 
 /** Call before a range goes to a reader thread. undefined: it may begin at once. See RangeGate. */
 export function awaitGate(
-  server: Pick<Server, 'rangeGate' | 'readers' | 'store'>,
+  server: Pick<Server, 'rangeGate' | 'readers' | 'storage' | 'store'>,
   caller: Caller,
   request: RangeRequest,
 ): Promise<void> | undefined {
-  const { rangeGate } = server;
+  const { rangeGate, storage } = server;
+  // The main thread reads cached pages sooner than a thread starts.
+  if (rangeGate?.isWarming !== true && storage?.isCold !== true) return undefined;
   const readsValues = !request.keysOnly && !request.countOnly;
   return rangeGate?.wait(caller, rangeGate.isWarming && readsValues && isLong(server, request, PAGE_KEYS));
 }

@@ -1,5 +1,5 @@
 /**
- * Delays long ranges while the member is not ready for them: until the first reader thread has started, and until the
+ * Delays long ranges while the database is cold: until the first reader thread has started, and until the
  * database is in the page cache. On the main thread, a range over cold pages would block every write.
  *
  * A range waits before it takes a slot, memory or a view. The wait is bounded, and the range then runs anyway.

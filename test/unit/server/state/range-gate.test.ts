@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '#core/ports/logger.ts';
+import { decodeRangeRequest } from '#core/gen/rpc.ts';
+import { awaitGate } from '#server/api/worker-ranges.ts';
 import { SELF, type Caller } from '#server/callers/caller.ts';
 import { RangeGate } from '#server/state/range-gate.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
@@ -57,4 +59,11 @@ test('a cancelled caller stops waiting', async () => {
   const { gate, clock } = warming();
   const caller: Caller = { ...SELF, onCancel: (callback) => queueMicrotask(callback) };
   expect([await isOver(gate.wait(caller, true)), clock.hasTimers]).toEqual([true, false]);
+});
+
+test.each([false, true])('after the warm-up, a range awaits the thread only over cold pages: %s', (isCold) => {
+  const { gate, end } = warming(() => new Promise(() => {}));
+  end();
+  const server = { rangeGate: gate, storage: { isCold } } as Parameters<typeof awaitGate>[0];
+  expect(awaitGate(server, SELF, decodeRangeRequest(new Uint8Array())) !== undefined).toBe(isCold);
 });
