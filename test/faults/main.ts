@@ -1,6 +1,7 @@
 /** The command line of the fault campaign: `npm run faults -- --help`. README.md describes the fault types. */
 import yargs from 'yargs';
 import { faultyDisksUnavailable } from '../support/faulty-disk.ts';
+import { withBundle } from '../support/quorate-process.ts';
 import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import { runCampaign, type FaultType } from './campaign.ts';
 import { BackupFaults } from './crash/backup-round.ts';
@@ -144,4 +145,4 @@ async function main(): Promise<number> {
 
 // The exit handler kills the members.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
-process.exit(await main());
+process.exit(await withBundle(main));

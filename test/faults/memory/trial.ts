@@ -207,6 +207,7 @@ export class Trial {
     return {
       random: new SeededRandom(this.#random.uint32()),
       memoryMib: this.#plan.memoryMib,
+      hasTlsProxy: this.#has('tls') && this.#has('proxy'),
       record,
       isOver: () => this.#phase !== 'loading',
       connect: (pace) => this.#own(() => new GrpcConnection(target, pace)),
