@@ -215,7 +215,7 @@ export class LocalMember {
     background.start(autoDefragment(this.#deps, this.maintenance));
     this.backup?.start();
     watchDriver.start(hub);
-    this.compactor.kick();
+    this.compactor.start();
   }
 
   /** Call after start(), and before clients are served. */

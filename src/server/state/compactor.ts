@@ -71,7 +71,12 @@ export class Compactor {
     return this.#deps.holds;
   }
 
-  /** Starts any pending compaction. Call after one is accepted, and at start-up to resume an unfinished one. */
+  /** Resumes an unfinished compaction at start-up, unless the replay has begun one. */
+  start(): void {
+    if (!this.#running) this.kick();
+  }
+
+  /** Starts any pending compaction. Call after one is accepted. */
   kick(): void {
     this.holds.noteCompaction();
     if (this.#running) this.#pace?.markOverdue();

@@ -149,6 +149,8 @@ function paceOn(disk: Disk, writesPerSecond: number, reason?: 'awaited' | 'space
     monotonicMs: () => clock.monotonicMs(),
   });
   compactor.kick();
+  // As after a replay that has begun the compaction. The pace must not change.
+  compactor.start();
   if (reason === 'awaited') void compactor.whenDone();
   if (reason === 'overdue') compactor.kick();
   clock.advance(4000);
