@@ -8,7 +8,7 @@ import type { WorkerResponse } from '#server/state/readers.ts';
 import type { ReadChunk, ReadResults } from './reader-messages.ts';
 
 export interface ReadOptions {
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /** Receives every chunk but the last, which is the result. */
   readonly onChunk?: (chunk: ReadChunk) => void;
 }

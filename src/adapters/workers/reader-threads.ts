@@ -189,10 +189,10 @@ export class ReaderThreads implements Readers {
       isOpen = false;
     };
     const pinned: SharedPages = { pages: shared.pages, close: release };
-    const run = async (layers: readonly PackedLayer[], task: WorkerTask): Promise<unknown> => {
+    const run = async (layers: readonly PackedLayer[], task: WorkerTask, signal?: AbortSignal): Promise<unknown> => {
       const thread = this.#leastBusy();
       if (thread === undefined) throw new Error('no reader thread is available');
-      return (await this.#read(thread, pinned, { kind: 'task', task, layers }).result).value;
+      return (await this.#read(thread, pinned, { kind: 'task', task, layers }, { signal }).result).value;
     };
     const snapshot: PinnedBackend['snapshot'] = (layers, order) => {
       const thread = this.#leastBusy();

@@ -60,12 +60,12 @@ function verifyShared({ pages, close }: SharedPages, options: VerifyOptions, wri
 }
 
 /** Checks a closed database without delaying the requests of a running member. */
-export function verifyFileInThread(path: string): Promise<Finding | undefined> {
+export function verifyFileInThread(path: string, signal?: AbortSignal): Promise<Finding | undefined> {
   try {
-    return startThread().callOnce({ pages: path });
+    return startThread().callOnce({ pages: path }, { signal });
   } catch {
     // A limit on threads or on the address space must not prevent a defragmentation.
-    return threadVerifier.verifyFile(path);
+    return threadVerifier.verifyFile(path, signal);
   }
 }
 

@@ -252,4 +252,9 @@ export interface StoredBackend extends Backend {
 }
 
 /** Checks the closed, durable copy that a defragmentation has made, before it replaces the store's file. */
-export type CopyCheck = (path: string, done: (error: Error | undefined) => void) => void;
+export type CopyCheck = (
+  path: string,
+  done: (error: Error | undefined) => void,
+  /** Registers what ends the check early, so that an abandoned copy returns its space. */
+  onAbort?: (cancel: () => void) => void,
+) => void;

@@ -5,6 +5,8 @@ export interface VolumeSpace {
   readonly totalBytes: number;
   /** Equal for two directories on the same volume. */
   readonly device?: number | undefined;
+  /** A defragmentation's copy is taking space, which `freeBytes` may still include. */
+  readonly hasCopy?: boolean;
 }
 
 /** Returns the current figures; undefined if the system does not report them. */

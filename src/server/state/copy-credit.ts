@@ -16,10 +16,13 @@ export function withCopyCredit(statVolume: StatVolume, copyBytes: () => number, 
     const [space, bytes, nowMs] = [statVolume(), copyBytes(), clock.monotonicMs()];
     if (space === undefined) return undefined;
     if (bytes > 0) copy = { bytes, seenMs: nowMs };
-    if (nowMs - copy.seenMs > LINGER_MS) freeBeforeBytes = space.freeBytes;
+    if (nowMs - copy.seenMs > LINGER_MS) {
+      freeBeforeBytes = space.freeBytes;
+      return space;
+    }
     const creditBytes = Math.min(copy.bytes, freeBeforeBytes - space.freeBytes);
     // The copy stops at the floor. Well below that, the WAL itself is about to run out of space.
-    if (creditBytes <= 0 || space.freeBytes < copyFloorBytes(space) / 2) return space;
-    return { ...space, freeBytes: space.freeBytes + creditBytes };
+    if (creditBytes <= 0 || space.freeBytes < copyFloorBytes(space) / 2) return { ...space, hasCopy: true };
+    return { ...space, hasCopy: true, freeBytes: space.freeBytes + creditBytes };
   };
 }

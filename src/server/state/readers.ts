@@ -66,7 +66,11 @@ export interface SnapshotStream {
 /** The backend's state at the time of hold(). It serves one call of run() or snapshot(). */
 export interface PinnedBackend {
   /** `layers`: the changes that were not yet flushed at that time, newest first. */
-  run<T extends WorkerTask>(layers: readonly PackedLayer[], task: T): Promise<TaskResults[T['kind']]>;
+  run<T extends WorkerTask>(
+    layers: readonly PackedLayer[],
+    task: T,
+    signal?: AbortSignal,
+  ): Promise<TaskResults[T['kind']]>;
   /**
    * `layers` as for run(). The pin is released when the chunks end or are closed. undefined: no thread is available.
    */

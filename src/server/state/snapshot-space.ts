@@ -48,7 +48,8 @@ export class SnapshotSpace {
   /** Call when a snapshot pins the database. `end` must release its pin and its file. */
   claim(end: (error: Error) => void): SpaceClaim {
     const { clock, logger, volumes } = this.#deps;
-    let measure = this.#pinMeter();
+    const pinnedBytes = this.#pinMeter();
+    let measure = pinnedBytes;
     const poll = (): void => {
       if (this.#isStopped) return;
       const heldBytes = measure();
@@ -64,7 +65,11 @@ export class SnapshotSpace {
       spill: async (sizeBytes, write) => {
         if (this.#isStopped || this.#spillingBytes + sizeBytes > volumes.spillBytesMax) return false;
         this.#spillingBytes += sizeBytes;
-        await write().finally(() => (this.#spillingBytes -= sizeBytes));
+        measure = () => pinnedBytes() + sizeBytes;
+        await write().finally(() => {
+          this.#spillingBytes -= sizeBytes;
+          measure = pinnedBytes;
+        });
         measure = () => sizeBytes;
         return true;
       },

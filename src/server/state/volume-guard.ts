@@ -147,7 +147,8 @@ export class VolumeGuard {
 
   /** The part of spareBytes that a temporary file can take without costing writes or WAL entries. */
   get spillBytesMax(): number {
-    return this.spareBytes - this.#headroomBytes - this.marginBytes;
+    this.#sample();
+    return this.#database.hasCopy === true ? 0 : this.spareBytes - this.#headroomBytes - this.marginBytes;
   }
 
   /** The free pages of the database that are not known to be usable. A reader's pin makes them grow. */

@@ -20,6 +20,7 @@ export class WorkerJob<T extends WorkerTask> implements Job<TaskResult<T>> {
    */
   readonly #local: Job<TaskResult<T>>;
   #isLocal: boolean;
+  readonly #abort = new AbortController();
   readonly #pinned: PinnedBackend | undefined;
   /** undefined once the layers are packed and sent to the worker. */
   #packing: WorkJob<readonly PackedLayer[]> | undefined;
@@ -60,6 +61,11 @@ export class WorkerJob<T extends WorkerTask> implements Job<TaskResult<T>> {
     return (must(this.#outcome, 'outcome of a task') as { readonly result: TaskResult<T> }).result;
   }
 
+  /** Asks the worker to stop. The caller then takes no further step. */
+  abort(): void {
+    this.#abort.abort();
+  }
+
   close(): void {
     this.#local.close();
     this.#pinned?.release();
@@ -68,7 +74,7 @@ export class WorkerJob<T extends WorkerTask> implements Job<TaskResult<T>> {
   #start(layers: readonly PackedLayer[]): void {
     this.#packing = undefined;
     must(this.#pinned, 'held backend')
-      .run(layers, this.#task)
+      .run(layers, this.#task, this.#abort.signal)
       .then(
         (result) => {
           this.#outcome = { result };

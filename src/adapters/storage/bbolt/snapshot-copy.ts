@@ -8,6 +8,8 @@ import type { JobRunner } from '#server/job-runner.ts';
 export interface FileJob extends Job<number> {
   /** The job is waiting for another thread. */
   readonly isBlocked?: boolean;
+  /** Asks that thread to stop. The job stays blocked until it has. */
+  abort?(): void;
 }
 
 export interface SnapshotCopyDeps {
@@ -18,7 +20,8 @@ export interface SnapshotCopyDeps {
 export class SnapshotCopy {
   readonly #deps: SnapshotCopyDeps;
   readonly #path: string;
-  /** Resolves to the file's size, or to undefined if the copy was closed before the file was requested. */
+  readonly #job: FileJob;
+  /** Resolves to the file's size, or to undefined if the copy was closed before the file was complete. */
   readonly #ended: Promise<number | undefined>;
   #written: Promise<number> | undefined;
   #file: File | undefined;
@@ -31,10 +34,11 @@ export class SnapshotCopy {
   constructor(deps: SnapshotCopyDeps, path: string, job: FileJob) {
     this.#deps = deps;
     this.#path = path;
+    this.#job = job;
     const isWanted = (): boolean => this.#written !== undefined;
     const waiting: Job<number | undefined> = {
-      step: (units) => !isWanted() || job.step(units),
-      result: () => (isWanted() ? job.result() : undefined),
+      step: (units) => this.#closedBy !== undefined || job.step(units),
+      result: () => (this.#closedBy === undefined ? job.result() : undefined),
       close: () => job.close(),
     };
     this.#ended = deps.jobs.run(waiting, () => (isWanted() ? job.isBlocked === true : this.#closedBy === undefined));
@@ -54,22 +58,20 @@ export class SnapshotCopy {
     return must(this.#file, 'file of a snapshot').read(into, position);
   }
 
-  /**
-   * Removes the file. A thread that is writing it cannot be stopped, so removal waits for it. Later reads fail with
-   * `reason`. Idempotent.
-   */
+  /** Removes the file, once the thread that writes it has stopped. Later reads fail with `reason`. Idempotent. */
   close(reason: Error = new Error('the snapshot is closed')): void {
     if (this.#closedBy !== undefined) return;
     this.#closedBy = reason;
+    this.#job.abort?.();
     if (this.#file !== undefined) this.#remove();
   }
 
   async #write(): Promise<number> {
     try {
-      const sizeBytes = must(await this.#ended, 'size of a snapshot that was asked for');
+      const sizeBytes = await this.#ended;
       if (this.#closedBy !== undefined) throw this.#closedBy;
       this.#file = this.#deps.files.open(this.#path, 'read');
-      return sizeBytes;
+      return must(sizeBytes, 'size of a snapshot that was asked for');
     } catch (error) {
       this.#remove();
       throw error;

@@ -100,7 +100,7 @@ async function copyAndInstall(
   // LMDB trusts the metadata that it opens.
   checkDataFile(path, 'write');
   primeCopy({ ...options, path });
-  await promisify(syncAndCheck)(path, rewriting.check);
+  await promisify(syncAndCheck)(path, rewriting);
   signal.throwIfAborted();
   const rewritten = installCopy(options);
   rewriting.isInstalled = true;
@@ -189,8 +189,15 @@ function removeTemporary(path: string): void {
   rmSync(lockPath(temporary), { force: true });
 }
 
-function syncAndCheck(path: string, check: CopyCheck | undefined, done: (error: Error | undefined) => void): void {
-  syncFile(path, (error) => (error === undefined && check !== undefined ? check(path, done) : done(error)));
+function syncAndCheck(
+  path: string,
+  { check, abort: { signal } }: Rewriting,
+  done: (error: Error | undefined) => void,
+): void {
+  syncFile(path, (error) => {
+    if (error !== undefined || check === undefined || signal.aborted) done(error);
+    else check(path, done, (cancel) => signal.addEventListener('abort', cancel));
+  });
 }
 
 function syncFile(path: string, done: (error: Error | undefined) => void): void {

@@ -20,5 +20,7 @@ test('only the space that a copy has taken counts as free, and only while the WA
   expect(after(9000, 60, 300), 'other files have grown').toBe(360);
   expect(after(100, 10, 300), 'nearly nothing is left').toBe(10);
   expect(after(100, 100, 0), 'the former file is being freed').toBe(400);
+  expect(statVolume()?.hasCopy).toBe(true);
   expect(after(2000, 100, 0), 'a reader keeps the former file').toBe(100);
+  expect(statVolume()?.hasCopy).toBeUndefined();
 });

@@ -30,3 +30,12 @@ test('files that are written at the same time must fit together', async () => {
   const spill = (): Promise<boolean> => space.claim(() => {}).spill(4e7, () => Promise.resolve());
   expect(await Promise.all([spill(), spill()])).toEqual([true, false]);
 });
+
+test('a snapshot ends while its file is being written, once writes need that space', () => {
+  const { clock, volumes, space } = setUp();
+  let hasEnded = false;
+  void space.claim(() => (hasEnded = true)).spill(4e7, () => new Promise(() => {}));
+  volumes.availableBytes = 2e7;
+  clock.advance(100);
+  expect(hasEnded).toBe(true);
+});

@@ -218,3 +218,7 @@ test('a write right after a defragmentation is not held to the headroom of the f
   state.fileBytes = MIB;
   expect(guard.hasRoom(1000)).toBe(true);
 });
+
+test("no temporary file takes the space of a defragmentation's copy", () => {
+  expect(setUp({ freeBytes: 900 * MIB, totalBytes: 1000 * MIB, hasCopy: true }).guard.spillBytesMax).toBe(0);
+});

@@ -7,6 +7,7 @@ import { ALL_TABLES } from '#core/mvcc/backend.ts';
 import { openLmdbBackend, type LmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { copyCompact, type CopyCompact } from '#adapters/storage/lmdb/compact-copy.ts';
 import { auditPages } from '#adapters/storage/lmdb/page-audit.ts';
+import { copyCheck } from '#server/integrity/copy-check.ts';
 import { bytes, commit, defragment, longKey, withView } from '../../../../conformance/backend/support.ts';
 
 const MIB = 1024 ** 2;
@@ -87,6 +88,19 @@ test('an abort ends the copy at its next batch', async () => {
   );
   await expectRefusal(backend, path, 'exceeded the write buffer');
   expect(batches).toBe(2);
+});
+
+test('an abort ends the verification of the copy', async () => {
+  const { backend } = await fragmented(copyCompact);
+  const check = copyCheck({
+    verifyFile: (_, signal) =>
+      new Promise((resolve) => {
+        signal?.addEventListener('abort', () => resolve(undefined));
+        backend.abortDefragment();
+      }),
+  });
+  const error = await new Promise<Error | undefined>((resolve) => backend.defragment(resolve, check));
+  expect(error?.message).toContain('exceeded the write buffer');
 });
 
 test('a misplaced page fails the copy, instead of getting a valid number', async () => {
