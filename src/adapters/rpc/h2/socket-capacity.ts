@@ -32,15 +32,10 @@ interface Grant {
 }
 
 const NO_GRANT: Grant = { bytes: 0, writeChunkBytes: SMALL_WRITE_CHUNK_BYTES };
-/** For a crowd of readers that outnumbers the full grants. */
-const PARTIAL_GRANT: Grant = { bytes: 128 * 1024, writeChunkBytes: 48 * 1024 };
 const FULL_GRANT: Grant = { bytes: 1024 * 1024, writeChunkBytes: WRITE_CHUNK_BYTES };
 /** From the spare memory, once the full grants are taken. It allows no large chunks, so it needs half as much. */
 const SPARE_GRANT: Grant = { bytes: 512 * 1024, writeChunkBytes: WRITE_CHUNK_BYTES };
-/**
- * The share of the pool for grants in a shortage. Any connection gets a full grant from its first half, and a partial one from
- * the next quarter. Only one with much output gets a full grant beyond the first half.
- */
+/** The share of the pool for grants in a shortage. Its second half is only for connections with much output. */
 const GRANTS_SHARE = 1 / 8;
 
 export class SocketCapacity {
@@ -86,17 +81,15 @@ export class SocketCapacity {
     if (this.#isTls && outputBytes < TLS_GRANT_BYTES_MIN) return false;
     const isProven = outputBytes >= PROVEN_BYTES;
     return (
-      this.#takeShared(FULL_GRANT, isProven ? 1 : 1 / 2) ||
-      (waitingBytes >= WRITE_CHUNK_BYTES && this.#takeSpare(isProven ? FULL_GRANT : SPARE_GRANT)) ||
-      this.#takeShared(PARTIAL_GRANT, 3 / 4)
+      this.#takeShared(isProven ? 1 : 1 / 2) ||
+      (waitingBytes >= WRITE_CHUNK_BYTES && this.#takeSpare(isProven ? FULL_GRANT : SPARE_GRANT))
     );
   }
 
-  /** Changes to `grant` if all grants of GRANTS_SHARE then stay within this part of it. */
-  #takeShared(grant: Grant, part: number): boolean {
+  /** Takes a full grant if all grants of GRANTS_SHARE then stay within this part of it. */
+  #takeShared(part: number): boolean {
     const { sizeBytes, writeBuffers } = this.#pool;
-    const othersBytes = writeBuffers.bytes - (this.#source === writeBuffers ? this.#grant.bytes : 0);
-    return othersBytes + grant.bytes <= sizeBytes * GRANTS_SHARE * part && this.#take(grant, writeBuffers);
+    return writeBuffers.bytes + FULL_GRANT.bytes <= sizeBytes * GRANTS_SHARE * part && this.#take(FULL_GRANT, writeBuffers);
   }
 
   #takeSpare(grant: Grant): boolean {

@@ -88,9 +88,9 @@ describe('SocketCapacity', () => {
     (isTls) => {
       const pool = new MemoryPool(new FakeClock(), 16 * 1024 ** 2);
       pool.noteProcessUse(0.65);
-      const crowd = Array.from({ length: 6 }, () => new SocketCapacity(new FakeClock(), isTls, pool));
-      expect(crowd.map((each) => each.grow(2e6))).toEqual([true, true, true, true, true, false]);
-      expect(crowd.map((each) => each.writeChunkBytesMax / 1024)).toEqual([256, 48, 48, 48, 48, 16]);
+      const crowd = Array.from({ length: 2 }, () => new SocketCapacity(new FakeClock(), isTls, pool));
+      expect(crowd.map((each) => each.grow(2e6))).toEqual([true, false]);
+      expect(crowd.map((each) => each.writeChunkBytesMax / 1024)).toEqual([256, 16]);
       for (const each of crowd) each.idle();
       expect(pool.usedBytes > 0).toBe(isTls);
       for (const each of crowd) each.close();
@@ -110,13 +110,12 @@ describe('SocketCapacity', () => {
     expect(pool.standing.limitBytes - pool.standing.usedBytes).toBe(limitBytes - pool.sizeBytes / 16);
   });
 
-  it('exchanges a partial grant for a full one once it has much output', () => {
+  it('gives the last grants only to a connection with much output', () => {
     const pool = new MemoryPool(new FakeClock(), 8 * 1024 ** 2);
     pool.noteProcessUse(0.65);
     const capacity = new SocketCapacity(new FakeClock(), true, pool);
-    expect([2e6, 2e6, 9e6].map((bytes) => [capacity.grow(bytes), pool.usedBytes / 1024])).toEqual([
-      [true, 128],
-      [false, 128],
+    expect([2e6, 9e6].map((bytes) => [capacity.grow(bytes), pool.usedBytes / 1024])).toEqual([
+      [false, 0],
       [true, 1024],
     ]);
   });
