@@ -166,7 +166,7 @@ export class ReadAdmission {
       const permit = reads.tryAcquire(READ_BYTES_MAX, caller.connection);
       return permit && read(permit);
     });
-    return tried ?? read(await reads.acquire(READ_BYTES_MAX, caller));
+    return tried ?? read(await reads.acquire(READ_BYTES_MAX, caller, READ_BYTES_MAX / 2));
   }
 
   async #repeat<T>(caller: Caller, mayChunk: boolean, read: (attempt: Attempt) => Promise<Outcome<T>>): Promise<T> {
@@ -188,7 +188,7 @@ export class ReadAdmission {
       }
       // Doubling keeps the work of all dropped attempts below twice that of the last one.
       const wantedBytes = Math.min(2 * bytes, bytes <= READ_BYTES_MAX ? READ_BYTES_MAX : bytesMax);
-      permit = await pool.laneOfResponse(wantedBytes).acquire(wantedBytes, caller);
+      permit = await pool.laneOfResponse(wantedBytes).acquire(wantedBytes, caller, bytes);
     }
   }
 }

@@ -4,7 +4,7 @@
  * Invariants:
  * - Below its floor, a lane grants a permit whatever the other lanes hold. Only a very large one needs free memory.
  * - Its limit applies only in a shortage: it grants whatever fits into the pool's spare memory.
- * - In a shortage, a permit overtakes waiters only if it is small, or half their size. That cannot starve them.
+ * - In a shortage, a permit overtakes waiters only if it is small, or half their size. Over time, they get as many bytes.
  * - In a shortage, a connection that holds half of the limit waits, so that its slow uploads cannot hold up the others.
  */
 import { contextCanceled, etcdError } from '#core/base/etcd-error.ts';
@@ -32,6 +32,8 @@ export interface LaneOwner {
 
 interface Waiter {
   readonly bytes: number;
+  /** What it will probably use of them. Overtaking compares this, or equal reads would pass each other. */
+  readonly expectedBytes: number;
   readonly claimant: Claimant;
   readonly onGranted: (permit: Permit) => void;
   readonly onRefused: (() => void) | undefined;
@@ -81,7 +83,7 @@ export class Lane {
   readonly #acquiredBytes = new Map<unknown, number>();
   /** The connection that held the most when a permit last changed. */
   #heaviest: unknown;
-  /** Granted ahead of the waiters since one of them was served in its turn. */
+  /** Granted ahead of the waiters, minus what they have been granted in their turn. */
   #overtakenBytes = 0;
 
   constructor(pool: LaneOwner) {
@@ -104,10 +106,14 @@ export class Lane {
 
   /** What the next waiter needs, or 0. */
   get wantedBytes(): number {
+    return this.#next?.bytes ?? 0;
+  }
+
+  get #next(): Waiter | undefined {
     // Each read of a key asks, and need not pay for an iterator.
-    if (this.#queues.size === 0) return 0;
-    for (const [first] of this.#queues.values()) return first?.bytes ?? 0;
-    return 0;
+    if (this.#queues.size === 0) return undefined;
+    for (const [first] of this.#queues.values()) return first;
+    return undefined;
   }
 
   waitingConnections(): unknown[] {
@@ -137,10 +143,11 @@ export class Lane {
 
   /** Whether the connection may take `bytes` without a wait. */
   admits(bytes: number, connection: unknown): boolean {
+    const next = this.#next;
     const isAdmitted =
-      this.#queues.size === 0
+      next === undefined
         ? !this.#isGreedy(bytes, connection) && this.#fitsInTurn(bytes, connection)
-        : this.#mayOvertake(bytes, connection, this.wantedBytes);
+        : this.#mayOvertake(bytes, connection, next.expectedBytes);
     if (isAdmitted) return true;
     if (bytes > SMALL_PERMIT_BYTES || this.#queues.has(connection)) return false;
     return bytes <= Math.max(this.limitBytes - this.#usedBytes, this.#pool.spareBytesOf(this)) + this.#pool.floorBytes;
@@ -153,11 +160,11 @@ export class Lane {
   }
 
   /** Rejects with Canceled once the claimant is gone, or with TooManyRequests (see settle()). */
-  acquire(bytes: number, claimant: Claimant): Promise<Permit> {
+  acquire(bytes: number, claimant: Claimant, expectedBytes = bytes): Promise<Permit> {
     return new Promise((resolve, reject) => {
       const permit = this.tryAcquire(bytes, claimant.connection);
       if (permit !== undefined) return resolve(permit);
-      const leave = this.enqueue(bytes, claimant, resolve, () => reject(etcdError('TooManyRequests')));
+      const leave = this.enqueue(bytes, claimant, resolve, () => reject(etcdError('TooManyRequests')), expectedBytes);
       claimant.onCancel?.(() => {
         if (leave()) reject(contextCanceled());
       });
@@ -165,8 +172,14 @@ export class Lane {
   }
 
   /** Calls `onGranted` later. The returned function ends the wait, and returns whether it was still waiting. */
-  enqueue(bytes: number, claimant: Claimant, onGranted: Waiter['onGranted'], onRefused?: () => void): () => boolean {
-    const waiter = { bytes, claimant, onGranted, onRefused };
+  enqueue(
+    bytes: number,
+    claimant: Claimant,
+    onGranted: Waiter['onGranted'],
+    onRefused?: () => void,
+    expectedBytes = bytes,
+  ): () => boolean {
+    const waiter = { bytes, expectedBytes, claimant, onGranted, onRefused };
     const { connection } = claimant;
     this.#queues.set(connection, (this.#queues.get(connection) ?? new Set<Waiter>()).add(waiter));
     this.#pool.waitersChanged(1);
@@ -179,17 +192,17 @@ export class Lane {
     for (const [connection, queue] of this.#queues) {
       const [waiter] = queue;
       if (waiter === undefined) continue;
-      const { bytes } = waiter;
+      const { bytes, expectedBytes } = waiter;
       if (blockedBytes !== undefined) {
         if (!this.#mayOvertake(bytes, connection, blockedBytes)) continue;
         this.#overtakenBytes += bytes;
       } else if (this.#isGreedy(bytes, connection)) {
         continue;
       } else if (this.#fitsInTurn(bytes, connection)) {
-        this.#overtakenBytes = 0;
+        this.#overtakenBytes = Math.max(0, Math.min(this.#overtakenBytes, this.#pool.sizeBytes) - expectedBytes);
       } else {
         if (!this.#mayOvertake(1, undefined, bytes)) return;
-        blockedBytes = bytes;
+        blockedBytes = expectedBytes;
         continue;
       }
       this.#remove(connection, waiter);

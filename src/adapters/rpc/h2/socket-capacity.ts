@@ -89,7 +89,9 @@ export class SocketCapacity {
   /** Takes a full grant if all grants of GRANTS_SHARE then stay within this part of it. */
   #takeShared(part: number): boolean {
     const { sizeBytes, writeBuffers } = this.#pool;
-    return writeBuffers.bytes + FULL_GRANT.bytes <= sizeBytes * GRANTS_SHARE * part && this.#take(FULL_GRANT, writeBuffers);
+    return (
+      writeBuffers.bytes + FULL_GRANT.bytes <= sizeBytes * GRANTS_SHARE * part && this.#take(FULL_GRANT, writeBuffers)
+    );
   }
 
   #takeSpare(grant: Grant): boolean {

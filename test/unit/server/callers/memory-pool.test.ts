@@ -74,6 +74,28 @@ test('overlapping smaller permits do not starve a large one', () => {
   expect([granted, passed]).toEqual([['large'], 21]);
 });
 
+test('a long queue gets as many bytes as the permits that overtake it', () => {
+  const { clock, pool, granted, wait } = rig();
+  pool.longReads.charge(4 * MIB);
+  for (const name of ['a', 'b']) wait(pool.longReads, 48, name);
+  const overtake = () => {
+    let mib = 0;
+    for (; pool.longReads.admits(MIB, 'small') && mib < 1000; mib++) pool.longReads.tryAcquire(MIB, 'small')?.release();
+    return mib;
+  };
+  expect(overtake()).toBe(80);
+  clock.advance(0);
+  pool.longReads.changed(-48 * MIB, 'a');
+  expect([granted, overtake()]).toEqual([['a'], 48]);
+});
+
+test('a read does not overtake an equal one that has asked for twice its size', () => {
+  const { pool } = rig();
+  pool.reads.charge(41 * MIB);
+  void pool.reads.acquire(2 * MIB, { cancelled: false, connection: 'a' }, MIB);
+  expect([MIB, MIB / 2].map((bytes) => pool.reads.admits(bytes, 'b'))).toEqual([false, true]);
+});
+
 test('a large permit that a slow holder keeps waiting does not stop the smaller ones for good', () => {
   const { clock, pool, granted, wait } = rig();
   pool.longReads.charge(4 * MIB);
