@@ -17,5 +17,7 @@ for pair in CERT:CERT KEY:KEY CACERT:TRUSTED_CA; do
   own="ETCDCTL_${pair%:*}" members="ETCD_${pair#*:}_FILE"
   if [ -z "${!own:-}" ] && [ -f "${!members:-}" ]; then export "$own=${!members}"; fi
 done
+# A login can exceed the default of 2 s on a member with a CPU limit.
+export ETCDCTL_DIAL_TIMEOUT="${ETCDCTL_DIAL_TIMEOUT:-15s}"
 unset ETCDCTL_API
 exec etcdctl "${flags[@]}" "$@"

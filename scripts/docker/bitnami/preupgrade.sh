@@ -12,8 +12,6 @@ sleep "${ETCD_PREUPGRADE_START_DELAY:-0}"
 IFS=, read -ra pods <<<"${ETCD_INITIAL_CLUSTER:-}"
 # replicaCount=0 only stops the members.
 [ "${#pods[@]}" -gt 0 ] || exit 0
-# A login can exceed the default of 2 s on a member with a CPU limit.
-export ETCDCTL_DIAL_TIMEOUT="${ETCDCTL_DIAL_TIMEOUT:-15s}"
 endpoints="$(printf '%s,' "${pods[@]#*=}")"
 list="$("${0%/*}/client.sh" "${endpoints%,}" member list --write-out=simple)" ||
   refuse 'cannot list the members. If they are stopped, keep replicaCount, and upgrade with preUpgradeJob.enabled=false'
