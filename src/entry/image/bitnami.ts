@@ -124,8 +124,9 @@ export function checkProtection(env: Environment, config: ServerConfig, containe
   const removed = container.exists(log) ? /^Member\s+(\w+)\s+removed/m.exec(container.readText(log))?.[1] : undefined;
   if (removed !== undefined) {
     throw new Error(
-      `${log} records that Bitnami's preStop hook has removed member ${removed}. While the other members serve, return to ` +
-        "Bitnami's image, which adds it again. Then set removeMemberOnContainerTermination=false, and switch again (docs/helm.md)",
+      `${log} records that Bitnami's preStop hook has removed member ${removed}. If the other members still run etcd, return to ` +
+        "Bitnami's image, which adds it again, and set removeMemberOnContainerTermination=false before the next switch. " +
+        'If they run quorate, keep this image: once `etcdctl member add` has added this member, delete its claim and its pod (docs/helm.md)',
     );
   }
 }

@@ -72,6 +72,7 @@ describe('the drop-in target', () => {
     [{ env: { ETCD_DISASTER_RECOVERY: 'TRUE' } }, 'disasterRecovery'],
     [{ env: { ETCD_START_FROM_SNAPSHOT: 'yes' } }, 'startFromSnapshot'],
     [{ data: [BITNAMI], files: { [REMOVAL]: 'Member  e9e05c5 removed from cluster cdf8\n' } }, 'member e9e05c5'],
+    [{ data: [BITNAMI], files: { [REMOVAL]: 'Member 1 removed' } }, 'If they run quorate, keep this image'],
   ])('refuses %j', (given, message) => {
     expect(() => start(given)).toThrow(message);
   });
