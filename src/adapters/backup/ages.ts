@@ -21,10 +21,13 @@ export class GenerationAge {
   readonly timeline: Timeline;
   /** The verified time from the first stamp until now. */
   readonly startAgeMs: number;
+  /** The age of the last stamp. */
+  readonly endAgeMs: number;
 
-  private constructor(timeline: Timeline, startAgeMs: number) {
+  private constructor(timeline: Timeline, startAgeMs: number, endAgeMs = startAgeMs - timeline.elapsedMs) {
     this.timeline = timeline;
     this.startAgeMs = startAgeMs;
+    this.endAgeMs = endAgeMs;
   }
 
   /** For the generation that the caller writes. */
@@ -45,15 +48,14 @@ export class GenerationAge {
       (oldest, other) => Math.max(oldest, other.startAgeMs - Math.max(0, endMs - other.timeline.originMs)),
       0,
     );
-    return new GenerationAge(timeline, endAgeMs + timeline.elapsedMs);
-  }
-
-  /** The age of the last stamp. */
-  get endAgeMs(): number {
-    return this.startAgeMs - this.timeline.elapsedMs;
+    // A deposed leader may have stamped the last index after its successor began. A successor's clock that is ahead hides
+    // that overlap, which would then count twice.
+    const lastIndex = timeline.segments.at(-1)?.stamps.at(-1)?.index ?? 0;
+    const startAgeMs = Math.max(timeline.elapsedMs, endAgeMs + elapsedAtIndex(timeline, lastIndex - 1));
+    return new GenerationAge(timeline, startAgeMs, endAgeMs);
   }
 
   of(object: Stamped): number {
-    return this.startAgeMs - elapsedAtObject(this.timeline, object);
+    return Math.max(this.endAgeMs, this.startAgeMs - elapsedAtObject(this.timeline, object));
   }
 }

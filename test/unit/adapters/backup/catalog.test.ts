@@ -153,10 +153,10 @@ describe('merging and retention', () => {
     const gone = (nowMs: number, keepMs: number, keepSnapshots = 0): string[] =>
       expiredWhileRunning(generations, own, { nowMs, keepMs, keepSnapshots });
     expect(gone(60_000, 100_000)).toEqual([]);
-    // The snapshot at 20 s is followed by 20 s of its own generation and 10 s of the next.
-    expect(gone(60_000, 30_000)).toEqual(['l11-20', 's10']);
-    // The 10 s between the two generations are unverified, and do not count.
-    expect(gone(60_000, 35_000)).toEqual([]);
+    // The snapshot at 20 s is followed by 10 s of its own generation before the last index, and 15 s of the next.
+    expect(gone(65_000, 25_000)).toEqual(['l11-20', 's10']);
+    // The time to the last index may overlap the next generation, and the 10 s between the two are unverified.
+    expect(gone(65_000, 26_000)).toEqual([]);
     expect(gone(60_000, 0)).toEqual(['l11-20', 'l21-30', 'l31-40', 's10', 's20', 's30']);
     // The snapshot count applies only to the current generation: the previous one may be the only one with the data.
     expect(gone(60_000, 100_000, 1)).toEqual([]);
