@@ -165,6 +165,10 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     return this.scheduler.isStreaming;
   }
 
+  get hasLongResponse(): boolean {
+    return this.scheduler.hasLongResponse;
+  }
+
   flush(): boolean {
     const hasResponded = this.#hasResponded;
     this.#hasResponded = false;

@@ -4,6 +4,7 @@
  */
 
 import { Queue } from '#core/base/queue.ts';
+import { READ_BYTES_MAX } from '#server/callers/memory-pool.ts';
 import { WINDOW_DEFAULT } from './protocol.ts';
 
 export interface QueuedSender {
@@ -30,6 +31,12 @@ export class SendScheduler {
   isStreaming = false;
   readonly #ready = new Queue<QueuedSender>();
   readonly #touched: QueuedSender[] = [];
+  #long: QueuedSender | undefined;
+
+  /** Stays true until that response has been sent to its end. */
+  get hasLongResponse(): boolean {
+    return this.#long !== undefined;
+  }
 
   get hasReady(): boolean {
     return this.#ready.size > 0;
@@ -49,6 +56,7 @@ export class SendScheduler {
     if (sender.isScheduled || !sender.canSend()) return;
     sender.isScheduled = true;
     this.#ready.push(sender);
+    if (sender.backlogBytes > READ_BYTES_MAX && sender.isBidirectional !== true) this.#long = sender;
   }
 
   /** Writes until `hasCapacity` returns false, the window closes or no data is left. Returns the number of writes. */
@@ -65,6 +73,7 @@ export class SendScheduler {
     }
     if (writes > 0) this.isStreaming = this.#touched.some((sender) => sender.isBidirectional === true);
     for (const sender of this.#touched.splice(0)) sender.afterSending();
+    if (this.#long?.backlogBytes === 0) this.#long = undefined;
     return writes;
   }
 }

@@ -5,6 +5,9 @@
  * and only a few chunks per iteration. A put takes several iterations, and would otherwise wait in each of them for
  * every client that lists keys or catches up on a watch.
  *
+ * Responses of many megabytes share the time equally with the others. Within a crowd of shorter ones, a list would
+ * otherwise wait for the entire crowd before each of its chunks.
+ *
  * Watch events get more chunks in a long iteration. Their volume follows the writes, so with a fixed number of chunks
  * the watchers of a busy member would fall ever further behind.
  */
@@ -14,6 +17,8 @@ import type { TimeBudget } from '#core/ports/time-budget.ts';
 
 /** More small calls are expected for this long after a small response. */
 const QUIET_MS = 20;
+/** A chunk that takes longer was interrupted, for example by a garbage collection. */
+const CHUNK_MS_MAX = 3;
 
 export interface ScheduledWriter {
   /** Whether flush() will be called at the end of this iteration. Only WriteScheduler changes it. */
@@ -22,6 +27,7 @@ export interface ScheduledWriter {
   readonly hasChunk: boolean;
   /** Whether the last chunk had messages of a bidirectional stream, such as a watch. */
   readonly isStreaming: boolean;
+  readonly hasLongResponse: boolean;
   /** Writes control frames and small responses. Returns whether there was a small response since the last flush. */
   flush(): boolean;
   /** Writes one chunk. `isQuiet` means that no small calls are expected, so the chunk may be large. */
@@ -32,8 +38,11 @@ export class WriteScheduler {
   readonly #clock: Clock;
   readonly #time: TimeBudget;
   #due: ScheduledWriter[] = [];
-  /** Writers waiting to send a chunk, in round-robin order. */
-  readonly #waiting = new Set<ScheduledWriter>();
+  /** Writers waiting to send a chunk, in round-robin order: those with a long response, and the others. None is in both. */
+  readonly #long = new Set<ScheduledWriter>();
+  readonly #others = new Set<ScheduledWriter>();
+  /** How much more time #long has had than #others, while both were waiting. */
+  #longLeadMs = 0;
   #isScheduled = false;
   #respondedMs = -Infinity;
   /** How long streaming writers may still send until the next iteration's writes. */
@@ -69,45 +78,61 @@ export class WriteScheduler {
 
   #run(): void {
     this.#isScheduled = false;
-    const hasWaited = this.#waiting.size > 0;
+    const hasWaited = this.#hasWaiting;
     const due = this.#due;
     this.#due = [];
     let hasResponded = false;
     for (const sender of due) {
       sender.isFlushDue = false;
       if (sender.flush()) hasResponded = true;
-      if (sender.hasChunk) this.#waiting.add(sender);
+      this.#enqueue(sender);
     }
     const nowMs = this.#clock.monotonicMs();
     if (hasResponded) this.#respondedMs = nowMs;
     this.#streamingMs = this.#time.sliceMs('events', nowMs);
-    if (this.#waiting.size > 0) this.#sendChunks(nowMs, hasWaited);
+    if (this.#hasWaiting) this.#sendChunks(nowMs, hasWaited);
+  }
+
+  get #hasWaiting(): boolean {
+    return this.#long.size + this.#others.size > 0;
+  }
+
+  #enqueue(sender: ScheduledWriter): void {
+    if (!sender.hasChunk || this.#long.has(sender) || this.#others.has(sender)) return;
+    (sender.hasLongResponse ? this.#long : this.#others).add(sender);
   }
 
   #sendChunks(startMs: number, hasWaited: boolean): void {
     const endMs = startMs + this.#time.sliceMs('responses', startMs, hasWaited);
     const isQuiet = startMs - this.#respondedMs > QUIET_MS;
     let nowMs = startMs;
-    for (const sender of this.#waiting) {
-      this.#waiting.delete(sender);
+    while (nowMs < endMs) {
+      const isShared = this.#long.size > 0 && this.#others.size > 0;
+      const isLong = isShared ? this.#longLeadMs <= 0 : this.#long.size > 0;
+      const queue = isLong ? this.#long : this.#others;
+      const [sender] = queue;
+      if (sender === undefined) break;
+      queue.delete(sender);
       if (sender.hasChunk) sender.sendChunk(isQuiet);
-      if (sender.hasChunk) this.#waiting.add(sender);
+      this.#enqueue(sender);
+      const beforeMs = nowMs;
       nowMs = this.#clock.monotonicMs();
-      if (nowMs >= endMs) break;
+      if (isShared) this.#longLeadMs += (isLong ? 1 : -1) * Math.min(nowMs - beforeMs, CHUNK_MS_MAX);
     }
     this.#time.spent(startMs, nowMs);
-    this.#sendStreams();
-    if (this.#waiting.size > 0) this.#schedule();
+    this.#sendStreams(this.#others);
+    this.#sendStreams(this.#long);
+    if (this.#hasWaiting) this.#schedule();
   }
 
   /** Sends further chunks of streaming writers, round-robin, while they have time left. */
-  #sendStreams(): void {
-    for (const sender of this.#waiting) {
+  #sendStreams(queue: Set<ScheduledWriter>): void {
+    for (const sender of queue) {
       if (this.#streamingMs <= 0) break;
       if (!sender.isStreaming) continue;
-      this.#waiting.delete(sender);
+      queue.delete(sender);
       if (sender.hasChunk) this.#stream(sender);
-      if (sender.hasChunk) this.#waiting.add(sender);
+      this.#enqueue(sender);
     }
   }
 

@@ -16,6 +16,7 @@ function setUp() {
     scheduler.add({
       isFlushDue: false,
       isStreaming: false,
+      hasLongResponse: name === 'list',
       get hasChunk() {
         return left > 0;
       },
@@ -40,6 +41,13 @@ describe('WriteScheduler', () => {
     add('a', 3);
     add('b', 1);
     for (const expected of ['A', 'B', 'A', 'A', '']) expect(await iterate()).toBe(expected);
+  });
+
+  it('divides the time equally between a list and a crowd of shorter responses', async () => {
+    const { add, iterate } = setUp();
+    for (const name of 'abcd') add(name, 1);
+    add('list', 3);
+    for (const expected of ['LIST', 'A', 'LIST', 'B', 'LIST', 'C', 'D', '']) expect(await iterate()).toBe(expected);
   });
 
   it('sends short responses first, and small chunks for a while after them', async () => {
