@@ -21,8 +21,8 @@ export type Keys = readonly [prefix: string, count: number, valueBytes: number];
 export interface LoadContext {
   readonly random: SeededRandom;
   readonly memoryMib: number;
-  /** HAProxy then opens a connection for each call that arrives before a client's first handshake has ended. */
-  readonly hasTlsProxy: boolean;
+  /** HAProxy then opens a connection for each call that arrives before a client's first connection is established. */
+  readonly hasProxy: boolean;
   /** A load without an end of its own then starts no more calls. The round awaits those in progress. */
   readonly isOver: () => boolean;
   /** All connect to the same member. The round closes the connections. */
@@ -80,7 +80,7 @@ export function callers(
 ): Promise<void> {
   return times(clients, async () => {
     const connection = context.connect(pace);
-    if (context.hasTlsProxy && inFlight > 1) context.record(await connection.call(RANGE, getOf('probe')));
+    if (context.hasProxy && inFlight > 1) context.record(await connection.call(RANGE, getOf('probe')));
     return times(inFlight, () => repeat(context, () => connection.call(path, request)));
   });
 }

@@ -207,7 +207,7 @@ export class Trial {
     return {
       random: new SeededRandom(this.#random.uint32()),
       memoryMib: this.#plan.memoryMib,
-      hasTlsProxy: this.#has('tls') && this.#has('proxy'),
+      hasProxy: this.#has('proxy'),
       record,
       isOver: () => this.#phase !== 'loading',
       connect: (pace) => this.#own(() => new GrpcConnection(target, pace)),
@@ -278,6 +278,13 @@ export class Trial {
     for (const member of cluster.running) await this.#checkRefusals(member);
   }
 
+  /** HAProxy 2.6 resets stream 0 if a call expires before it was forwarded. The controls judge that expiry. */
+  #isProxyAtFault({ server }: ClusterMember): boolean {
+    const lines = server.logTail(1000).match(/"limit":"protocol".*/g);
+    const hasExpired = [...this.#unserved].some((what) => what.endsWith(TIMED_OUT));
+    return this.#has('proxy') && hasExpired && lines?.every((line) => line.includes('RST_STREAM on stream 0')) === true;
+  }
+
   async #checkRefusals(member: ClusterMember): Promise<void> {
     const { cluster } = this.#stage;
     const refusals = await cluster.samples(member, 'quorate_client_refusals_total');
@@ -289,6 +296,7 @@ export class Trial {
       if (member === this.#burdened || limit === 'handshake') continue;
       // A member may close stopped watchers. Any other client reports its own disconnection.
       if (limit === 'memory' && this.#plan.loads.includes('stopped-watchers')) continue;
+      if (limit === 'protocol' && this.#isProxyAtFault(member)) continue;
       if (!REFUSING_LIMITS.has(limit))
         this.#violations.add(`${member.name} has closed ${count} connections for the limit "${limit}"`);
       // A refused watch leaves its stream open, so a client that discards the responses does not notice.
