@@ -31,6 +31,11 @@ const FLOOR_BYTES_MAX = 32 * MIB;
 const HEADROOM_SHARE = 1 / 4;
 /** While `calls` is full, each connection may still use an equal part of this many floors. */
 const CALL_RESERVE_FLOORS = 4;
+/**
+ * `calls` may overdraw the pool by up to this share of it, for what the waiting lanes have taken from the spare memory.
+ * They return it soon, and a burst of large writes would otherwise have small ones refused.
+ */
+const CALL_OVERDRAFT_SHARE = 1 / 4;
 /** However full the pool is, one response of this many floors can be built. */
 const RESPONSE_FLOORS_MIN = 3;
 /**
@@ -156,11 +161,7 @@ export class MemoryPool implements LaneOwner {
 
   /** The largest response that can be built whole, once the lanes that wait have retreated to their floors. */
   get responseBytesMax(): number {
-    const borrowedBytes = this.lanes.reduce(
-      (sum, lane) => sum + (this.#ruleOf(lane).waits ? this.#borrowedBy(lane) : 0),
-      0,
-    );
-    return Math.floor(this.#wholeBytesMax(borrowedBytes));
+    return Math.floor(this.#wholeBytesMax(this.#returnableBytes));
   }
 
   /** What a long response needs while only the other lanes keep it waiting. They stop borrowing that much. */
@@ -284,7 +285,11 @@ export class MemoryPool implements LaneOwner {
     const shareBytes = Math.max(0, leftBytes) * share;
     if (waits) return Math.min(this.floorBytes + shareBytes * this.#waitingLentShare, bytesMax);
     if (lane === this.standing) return this.#standingLimit(shareBytes);
-    return Math.min(this.floorBytes + shareBytes * this.#lentShare, bytesMax, this.#objectBytesMax);
+    return Math.min(
+      this.floorBytes + shareBytes * this.#lentShare + this.#callOverdraftBytes,
+      bytesMax,
+      this.#objectBytesMax,
+    );
   }
 
   solePermitBytesMax(lane: Lane): number {
@@ -305,6 +310,17 @@ export class MemoryPool implements LaneOwner {
     this.#waiters += by;
     this.#wakeSoon();
     this.evictor.watch();
+  }
+
+  /** What the lanes that can wait hold beyond their floors. */
+  get #returnableBytes(): number {
+    return this.lanes.reduce((sum, lane) => sum + (this.#ruleOf(lane).waits ? this.#borrowedBy(lane) : 0), 0);
+  }
+
+  /** The waiting lanes could hold the first part without spare memory. Pressure ends the overdraft. */
+  get #callOverdraftBytes(): number {
+    const bytesMax = this.#sizeBytes * CALL_OVERDRAFT_SHARE;
+    return this.isPressed ? 0 : Math.min(Math.max(0, this.#returnableBytes - bytesMax), bytesMax);
   }
 
   /** The free memory that lanes which can wait must leave. */

@@ -96,6 +96,16 @@ test('a read does not overtake an equal one that has asked for twice its size', 
   expect([MIB, MIB / 2].map((bytes) => pool.reads.admits(bytes, 'b'))).toEqual([false, true]);
 });
 
+test('uploads that take the spare memory leave calls their limit, unless the process is under pressure', () => {
+  const { pool } = rig();
+  const uploads = pool.requests.charge(22 * MIB);
+  const { limitBytes } = pool.calls;
+  uploads.resize(40 * MIB);
+  expect(pool.calls.limitBytes).toBeGreaterThanOrEqual(limitBytes);
+  pool.noteProcessUse(0.71);
+  expect(pool.calls.limitBytes).toBeLessThan(pool.freeBytes);
+});
+
 test('a large permit that a slow holder keeps waiting does not stop the smaller ones for good', () => {
   const { clock, pool, granted, wait } = rig();
   pool.longReads.charge(4 * MIB);
