@@ -35,7 +35,7 @@ afterAll(() => {
 test('reads the used pages of a cold file, and skips the free ones', async () => {
   const readBytes = await warmUp(cold);
   expect(readBytes).toBeGreaterThan(10 * MIB);
-  expect(readBytes).toBeLessThan(14 * MIB);
+  expect(readBytes).toBeLessThan(13 * MIB);
 });
 
 test.each<[string, Partial<WarmUpOptions>]>([
