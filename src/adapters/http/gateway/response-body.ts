@@ -1,8 +1,8 @@
 /** Prints a gateway call's responses as its client reads them, so that a long one needs only a window of memory. */
-import { setImmediate as nextIteration } from 'node:timers/promises';
 import { goJson, type BodyPart } from '../http-message.ts';
 import type { GatewayCall } from './gateway-call.ts';
 import type { ResponseMessage } from './ports.ts';
+import { PrintSlices } from './print-slices.ts';
 import { ResponsePrinter } from './response-printer.ts';
 import type { MessageSchema } from './schema.ts';
 import { StatusError, type Status } from './status.ts';
@@ -11,8 +11,9 @@ import { StatusError, type Status } from './status.ts';
 const SHORT_BYTES_MAX = 48 * 1024;
 /** What printing a longer one holds: a piece as text and as bytes, and the one before it in the socket. */
 const WINDOW_BYTES = 64 * 1024;
-/** How long printing may block the event loop before it yields. */
-const SLICE_MS = 2;
+
+/** The members of one process share its event loop. */
+const slices = new PrintSlices();
 
 /** Prints a space after each comma, as some etcd builds do. Go's protojson does not guarantee its whitespace. */
 const unaryPrinter = new ResponsePrinter({ separator: ', ', quote: (text) => JSON.stringify(text) });
@@ -64,7 +65,7 @@ async function* longBody(schema: MessageSchema, call: GatewayCall, first: Respon
   }
   try {
     call.memory.bufferBytes = WINDOW_BYTES;
-    yield* inSlices(unaryPrinter.printChunks(schema, segments()));
+    yield* inSlices(call, unaryPrinter.printChunks(schema, segments()));
   } finally {
     call.close();
   }
@@ -74,7 +75,7 @@ async function* longBody(schema: MessageSchema, call: GatewayCall, first: Respon
 async function longLine(schema: MessageSchema, call: GatewayCall, message: ResponseMessage): Promise<BodyPart> {
   async function* line(segments: Iterable<Uint8Array>): AsyncGenerator<string> {
     yield '{"result":';
-    yield* inSlices(streamPrinter.printChunks(schema, segments));
+    yield* inSlices(call, streamPrinter.printChunks(schema, segments));
     yield '}\n';
   }
   const { memory } = call;
@@ -95,16 +96,14 @@ function* takeSegments({ memory }: GatewayCall, { segments }: ResponseMessage): 
   }
 }
 
-/** When the printing of this event-loop iteration began. All responses share one slice, and each prints at least a piece. */
-let sliceStartMs: number | undefined;
-
-async function* inSlices(texts: AsyncIterable<string>): AsyncGenerator<string> {
+async function* inSlices({ memory }: GatewayCall, texts: AsyncIterable<string>): AsyncGenerator<string> {
   for await (const text of texts) {
     yield text;
-    if (sliceStartMs === undefined) {
-      sliceStartMs = performance.now();
-      setImmediate(() => (sliceStartMs = undefined));
-    } else if (performance.now() - sliceStartMs > SLICE_MS) await nextIteration();
+    if (!slices.isSpent()) continue;
+    const { isWaiting } = memory;
+    memory.isWaiting = true;
+    await slices.next();
+    memory.isWaiting = isWaiting;
   }
 }
 

@@ -196,3 +196,26 @@ test.each(['/v3/watch', '/v3/kv/range'])(
     expect(pool.refusals.count('memory')).toBe(1);
   },
 );
+
+test('a crowd of long responses shares one time slice per event-loop iteration', async () => {
+  const { put, next } = rig(100, true, 1024 * MIB);
+  const responses = Array.from({ length: 100 }, () => put(0, '/v3/kv/range'));
+  for (const _ of responses) (await next()).sendUnary(rangeOf(100_000));
+  let [pieces, ended] = [0, 0];
+  // Each piece takes a millisecond.
+  const startMs = performance.now();
+  const now = vi.spyOn(performance, 'now').mockImplementation(() => startMs + pieces);
+  onTestFinished(() => now.mockRestore());
+  const read = async ({ body }: HttpResponse): Promise<void> => {
+    for await (const _ of textsOf(body as AsyncIterable<BodyPart>)) pieces++;
+    ended++;
+  };
+  for (const response of await Promise.all(responses)) void read(response);
+  await nextIteration();
+  while (ended < responses.length) {
+    const before = pieces;
+    await nextIteration();
+    expect(pieces - before).toBeLessThan(15);
+  }
+  expect(pieces).toBeGreaterThan(500);
+});

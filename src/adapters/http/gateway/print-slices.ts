@@ -1,0 +1,50 @@
+/**
+ * Shares one time slice per event-loop iteration among all responses that are being printed. With a piece for each, a
+ * crowd would lengthen the iterations until a follower could not keep up with its leader.
+ */
+import { Queue } from '#core/base/queue.ts';
+
+/** Within these bounds, a slice lasts as long as its responses have waited for other work. */
+const SLICE_MS_MIN = 2;
+const SLICE_MS_MAX = 10;
+/** A response may stop at a full socket, and leave the rest of the slice to the next one. */
+const RESUMED_MAX = 16;
+
+export class PrintSlices {
+  readonly #waiting = new Queue<() => void>();
+  /** Undefined while no response prints. Otherwise the next slice is scheduled. */
+  #endMs: number | undefined;
+
+  /** Whether a response must call next() before it prints another piece. */
+  isSpent(): boolean {
+    const nowMs = performance.now();
+    if (this.#endMs !== undefined) return nowMs > this.#endMs;
+    this.#endMs = nowMs + SLICE_MS_MIN;
+    this.#schedule();
+    return false;
+  }
+
+  /** Resolves in a later slice, in the order of the calls. */
+  next(): Promise<void> {
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  /** Node runs promise callbacks between two immediates, so each response has stopped before the next one resumes. */
+  #schedule(): void {
+    setImmediate(() => this.#begin());
+    for (let i = 1; i < Math.min(this.#waiting.size, RESUMED_MAX); i++)
+      setImmediate(() => {
+        if (!this.isSpent()) this.#waiting.shift()?.();
+      });
+  }
+
+  #begin(): void {
+    const nowMs = performance.now();
+    const waitedMs = nowMs - (this.#endMs ?? nowMs);
+    this.#endMs = undefined;
+    if (this.#waiting.size === 0) return;
+    this.#endMs = nowMs + Math.min(Math.max(waitedMs, SLICE_MS_MIN), SLICE_MS_MAX);
+    this.#schedule();
+    this.#waiting.shift()?.();
+  }
+}
