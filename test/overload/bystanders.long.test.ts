@@ -56,6 +56,18 @@ test("a proxy's puts that do not fit are refused, and it stays connected althoug
   expect(rig.peaks.clients).toBeLessThan(1);
 });
 
+test("a proxy spreads one client's puts over many connections, and can deliver none while one waits", async () => {
+  const rig = await start();
+  const options = { isStalled: true };
+  const loads = Array.from({ length: 30 }, () => new Load(rig, largePuts, options));
+  for (const load of loads) void load.once(1);
+  await rig.loop.runFor(1000);
+  expect(rig.pool.requests.wantedBytes).toBeGreaterThan(0);
+  await rig.loop.runFor(2000);
+  expect(rig.pool.requests.wantedBytes).toBe(0);
+  expect(loads.flatMap(({ errors }) => Array.from(errors))).toEqual([]);
+});
+
 test('a client that pauses within a burst of large puts loses none', async () => {
   const rig = await start();
   const load = await call(rig, largePuts);

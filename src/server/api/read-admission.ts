@@ -40,8 +40,9 @@ const POOL_BYTES_PER_READ = 24 * 1024 ** 2;
 const WAITING_BYTES_MAX = 128 * 1024 ** 2;
 /** A read of at most this much work needs no slot. Time is no criterion: under load, any read may take several slices. */
 const SHORT_UNITS = 4096;
-/** Limit on the short reads that run without a wait for memory. */
+/** Limits on the short reads that run at once, and on those among them that got no permit in advance. */
 const SHORT_RUNNING_MAX = 48;
+const SHORT_UNRESERVED_MAX = 2;
 /** A waiting call takes about as much memory as a response of this size. */
 const UNCOUNTED_BYTES_MAX = 4096;
 /** A response that could be sent in chunks is built whole within the spare memory, or this share of the free memory. */
@@ -56,6 +57,7 @@ type Outcome<T> = T | typeof DROPPED;
 interface Tried<T> {
   readonly result: Outcome<T>;
   readonly bytes: number;
+  readonly isDone: boolean;
 }
 
 export class ReadAdmission {
@@ -65,6 +67,7 @@ export class ReadAdmission {
   /** A pass may take seconds and needs little memory, so it must not occupy one of a small member's few slots. */
   readonly #passSlots: FairSemaphore;
   readonly #shortSlots: FairSemaphore;
+  readonly #unreservedSlots: FairSemaphore;
 
   constructor(jobs: JobRunner, pool: MemoryPool, clock: Clock) {
     this.#jobs = jobs;
@@ -72,6 +75,7 @@ export class ReadAdmission {
     const queue = { waitingBytesMax: WAITING_BYTES_MAX, nowMs: () => clock.monotonicMs() };
     this.#passSlots = new FairSemaphore({ ...queue, slots: RUNNING_MAX });
     this.#shortSlots = new FairSemaphore({ ...queue, slots: SHORT_RUNNING_MAX, waitingBytesMax: Infinity });
+    this.#unreservedSlots = new FairSemaphore({ ...queue, slots: SHORT_UNRESERVED_MAX, waitingBytesMax: Infinity });
     this.#slots = new FairSemaphore({
       get slots(): number {
         return Math.min(Math.ceil(pool.sizeBytes / POOL_BYTES_PER_READ), RUNNING_MAX);
@@ -153,20 +157,22 @@ export class ReadAdmission {
     });
   }
 
-  /** A short read must not queue behind long ones. In a shortage, the permits limit how many try at once. */
+  /** A short read must not queue behind long ones. It learns its size before it waits for memory, so it can overtake. */
   async #tryShort<T>(caller: Caller, make: () => ResponseJob<T>): Promise<Tried<T>> {
     const { reads } = this.#pool;
-    const read = async (permit: Permit): Promise<Tried<T>> => {
+    const read = async (permit?: Permit): Promise<Tried<T>> => {
       const attempt = new Attempt(this.#pool, caller, permit);
       attempt.bytesMax = READ_BYTES_MAX;
       const result = await attempt.settle(() => this.#jobs.run(countedJob(attempt, make(), SHORT_UNITS)));
-      return { result, bytes: attempt.bytes };
+      return { result, bytes: attempt.bytes, isDone: attempt.isDone };
     };
-    const tried = await this.#shortSlots.run(caller, async () => {
-      const permit = reads.tryAcquire(READ_BYTES_MAX, caller.connection);
-      return permit && read(permit);
+    const tried = await this.#shortSlots.run(caller, () => {
+      const permit = reads.wantedBytes === 0 ? reads.tryAcquire(READ_BYTES_MAX, caller.connection) : undefined;
+      return permit === undefined ? this.#unreservedSlots.run(caller, () => read()) : read(permit);
     });
-    return tried ?? read(await reads.acquire(READ_BYTES_MAX, caller, READ_BYTES_MAX / 2));
+    const { result, bytes, isDone } = tried;
+    if (result !== DROPPED || !isDone || bytes > READ_BYTES_MAX) return tried;
+    return read(await reads.acquire(Math.min(2 * bytes, READ_BYTES_MAX), caller, bytes));
   }
 
   async #repeat<T>(caller: Caller, mayChunk: boolean, read: (attempt: Attempt) => Promise<Outcome<T>>): Promise<T> {
@@ -197,6 +203,8 @@ export class ReadAdmission {
 class Attempt {
   /** The size of the response so far. */
   bytes = 0;
+  /** Whether `bytes` is the size of the entire response. */
+  isDone = false;
   bytesMax = 0;
   readonly #pool: MemoryPool;
   readonly #caller: Caller;
@@ -212,6 +220,7 @@ class Attempt {
   grow(bytes: number, isDone: boolean): boolean {
     if (this.#caller.cancelled) throw contextCanceled();
     this.bytes = bytes;
+    this.isDone = isDone;
     if (bytes > this.bytesMax) return false;
     if (bytes <= (this.#permit?.bytes ?? UNCOUNTED_BYTES_MAX)) return true;
     // The slot covers a read until its lane is known, so that a long response never waits for the short ones.

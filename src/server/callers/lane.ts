@@ -120,10 +120,6 @@ export class Lane {
     return [...this.#queues].flatMap(([connection, [first]]) => (first?.claimant.cancelled ? [] : [connection]));
   }
 
-  hasWaiters(connection: unknown): boolean {
-    return this.#queues.has(connection);
-  }
-
   bytesOf(connection: unknown): number {
     return this.#acquiredBytes.get(connection) ?? 0;
   }
@@ -194,8 +190,8 @@ export class Lane {
       if (waiter === undefined) continue;
       const { bytes, expectedBytes } = waiter;
       if (blockedBytes !== undefined) {
-        if (!this.#mayOvertake(bytes, connection, blockedBytes)) continue;
-        this.#overtakenBytes += bytes;
+        if (!this.#mayOvertake(bytes, connection, blockedBytes, expectedBytes)) continue;
+        this.#overtakenBytes += expectedBytes;
       } else if (this.#isGreedy(bytes, connection)) {
         continue;
       } else if (this.#fitsInTurn(bytes, connection)) {
@@ -226,6 +222,19 @@ export class Lane {
       }
     }
     return refused;
+  }
+
+  /** Grants waiters up to `bytesMax` beyond the lane's limit. The others keep waiting. */
+  lend(bytesMax: number): void {
+    let leftBytes = bytesMax;
+    for (const [connection, queue] of this.#queues) {
+      for (const waiter of queue) {
+        if (waiter.bytes > leftBytes) break;
+        leftBytes -= waiter.bytes;
+        this.#remove(connection, waiter);
+        waiter.onGranted(new Permit(this, waiter.bytes, connection));
+      }
+    }
   }
 
   /** For Permit. */
@@ -259,11 +268,11 @@ export class Lane {
     return this.#usedBytes - this.bytesOf(this.#heaviest) + bytes <= this.limitBytes / 2;
   }
 
-  #mayOvertake(bytes: number, connection: unknown, aheadBytes: number): boolean {
+  #mayOvertake(bytes: number, connection: unknown, aheadBytes: number, expectedBytes = bytes): boolean {
     const pool = this.#pool;
     if (this.#isOverdue) return false;
     if (bytes <= pool.spareBytesOf(this)) return true;
-    return 2 * bytes <= aheadBytes && bytes <= pool.overtakingBytes && !this.#isGreedy(bytes, connection);
+    return 2 * expectedBytes <= aheadBytes && bytes <= pool.overtakingBytes && !this.#isGreedy(bytes, connection);
   }
 
   #remove(connection: unknown, waiter: Waiter): boolean {

@@ -193,9 +193,15 @@ export class MemoryPool implements LaneOwner {
     return isCrowded || standing.isFull ? undefined : standing.charge(bytes);
   }
 
-  /** For a connection whose waiting uploads block its granted ones. Returns how many did not fit, and were refused. */
+  /** For a connection whose granted uploads are blocked by waiting ones. Returns how many of its own were refused. */
   unblockUploads(connection: unknown): number {
-    return this.requests.settle(connection, this.freeBytes - (1 - this.#lentShare) * this.#sizeBytes);
+    const { requests } = this;
+    const leftBytes = (): number => this.freeBytes - (1 - this.#lentShare) * this.#sizeBytes;
+    // A proxy may spread one client's uploads over many connections. Those may also be other clients', so none is refused.
+    const lentBytes = requests.bytesOf(connection) + requests.wantedBytes;
+    const refused = requests.settle(connection, leftBytes());
+    requests.lend(Math.min(lentBytes, leftBytes()));
+    return refused;
   }
 
   laneOfResponse(bytes: number): Lane {

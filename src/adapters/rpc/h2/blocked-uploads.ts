@@ -1,5 +1,5 @@
 /**
- * Detects a connection that waits for itself. A proxy has finite buffers, so the uploads that wait for memory may keep it
+ * Detects a client that waits for itself. A proxy has finite buffers, so the uploads that wait for memory may keep it
  * from delivering the granted ones, whose memory they wait for.
  *
  * A paused client or a broken link is just as silent, and must lose no call. Only a proxy still acknowledges a PING.
@@ -15,9 +15,10 @@ const SILENT_CHECKS = 4;
 
 export interface BlockedUploadsDeps {
   readonly clock: Clock;
+  /** On any connection, because a proxy may use several for one client. */
   readonly hasWaitingUploads: () => boolean;
   readonly sendPing: (payload: Buffer) => void;
-  /** Must end the wait of every upload. */
+  /** Must end the wait of every upload on this connection. */
   readonly unblock: () => void;
 }
 

@@ -254,7 +254,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   uploadGranted(streamId: number): void {
     this.#uploads ??= new BlockedUploads({
       clock: this.#owner.options.clock,
-      hasWaitingUploads: () => this.pool.requests.hasWaiters(this.connection),
+      hasWaitingUploads: () => this.pool.requests.wantedBytes > 0,
       sendPing: (payload) => this.sendPing(payload),
       unblock: () => {
         this.#lastRefusedId = this.#lastStreamId;

@@ -74,6 +74,16 @@ function rig(poolBytes = 1e12) {
 }
 
 describe('ReadAdmission', () => {
+  it('lets a short read overtake large ones that wait for memory, also without a free slot', async () => {
+    const { pool, reads, done, start, settle } = rig(96 * 1024 ** 2);
+    const endless = { heldBytes: 0, next: () => new Promise<boolean>(() => {}), result: () => '', close: () => {} };
+    while (reads.hasFreeSlot) void reads.runInWorker(new Client('long'), () => endless);
+    for (let i = 0; i < 200; i++) void pool.reads.acquire(1e6, new Client(`slow ${i}`));
+    void start(new Client('a'), 'list', 3500);
+    await settle();
+    expect(done).toEqual(['list']);
+  });
+
   it('passes the slot to the next waiter if a worker read fails or declines to start', async () => {
     const { reads, settle } = rig();
     const ends: (() => void)[] = [];
