@@ -23,7 +23,7 @@ export function* verifyFile(path: string): Work<Finding | undefined> {
   let fd: number | undefined;
   try {
     fd = openSync(path, 'r');
-    return yield* verifyPages(pagesOfFile(fd, readCheckedCommit(fd)), auditInOrder);
+    return yield* verifyPages(pagesOfFile(fd, readCheckedCommit(fd)), true);
   } catch (error) {
     return findingOf(error, false);
   } finally {
@@ -32,7 +32,7 @@ export function* verifyFile(path: string): Work<Finding | undefined> {
 }
 
 /** Verifies a commit whose pages cannot change meanwhile. */
-export function* verifyPages(pages: StoredPages, audit: typeof auditInOrder = auditCommit): Work<Finding | undefined> {
+export function* verifyPages(pages: StoredPages, isAwaited = false): Work<Finding | undefined> {
   let file: PageView;
   try {
     file = new PageView(pages);
@@ -41,14 +41,50 @@ export function* verifyPages(pages: StoredPages, audit: typeof auditInOrder = au
     return findingOf(new DamagedDataError(undefined, `its list of tables is invalid: ${messageOf(error)}`), false);
   }
   try {
-    const finding = yield* verifyTables(file);
+    const [tables, audited] = [verifyTables(file), (isAwaited ? auditInOrder : auditCommit)(pages.fd, pages)];
+    const [finding, restOfAudit] = isAwaited ? yield* alongside(tables, audited) : [yield* tables, audited];
     if (finding !== undefined) return finding;
-    const [fault] = (yield* audit(pages.fd, pages)).faults;
+    const [fault] = (yield* restOfAudit).faults;
     return fault === undefined ? undefined : findingOf(new DamagedDataError(undefined, fault), true);
   } catch (error) {
     return findingOf(error, true);
   } finally {
     file.close();
+  }
+}
+
+/**
+ * Runs `first` to its end, and keeps `second` level with it. Two passes over a file that exceeds the page cache then read
+ * it from the disk only once. Also returns the rest of `second`, which has its result or throws its error.
+ */
+function* alongside<A, B>(first: Work<A>, second: Work<B>): Work<[A, Work<B>]> {
+  let outcome: (() => B) | undefined;
+  const advance = (): number => {
+    try {
+      const step = second.next();
+      if (step.done !== true) return step.value;
+      outcome = () => step.value;
+    } catch (error) {
+      outcome = () => {
+        throw error;
+      };
+    }
+    return 0;
+  };
+  function* rest(): Work<B> {
+    return outcome === undefined ? yield* second : outcome();
+  }
+  for (let leadBytes = 0; ;) {
+    if (leadBytes > 0 && outcome === undefined) {
+      const bytes = advance();
+      leadBytes -= bytes;
+      yield bytes;
+      continue;
+    }
+    const step = first.next();
+    if (step.done === true) return [step.value, rest()];
+    leadBytes += step.value;
+    yield step.value;
   }
 }
 
