@@ -3,7 +3,6 @@
  * member, and this one after a restart, applies what it decodes from the log entry. Both forms must agree, so only this
  * file creates them, from the same bytes.
  */
-import { MARGINED_BYTES_MIN, surround } from '../base/margins.ts';
 import { Slab } from '../base/slab.ts';
 import { sharedWriter } from '../base/wire.ts';
 import {
@@ -92,14 +91,10 @@ export function encodeProposal({ kind, entry }: Proposal, header: RequestHeader)
   const writer = sharedWriter();
   if (entry instanceof Uint8Array) {
     // Same output as writeInternalRaftRequest, without testing each of an entry's 33 optional fields.
-    const isLarge = entry.length >= MARGINED_BYTES_MIN;
-    if (isLarge) writer.uint32(REQUEST_TAGS[kind as ReceivedKind], entry.length);
-    else writer.bytes(REQUEST_TAGS[kind as ReceivedKind], entry);
-    const headerAt = writer.length;
+    writer.bytes(REQUEST_TAGS[kind as ReceivedKind], entry);
     const mark = writer.begin(HEADER_TAG);
     writeRequestHeader(header, writer);
     writer.end(mark);
-    if (isLarge) return surround(writer.view().subarray(0, headerAt), entry, writer.view().subarray(headerAt));
   } else {
     writeInternalRaftRequest({ ...entry, header }, writer);
   }

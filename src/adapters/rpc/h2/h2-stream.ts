@@ -1,7 +1,6 @@
 /** One gRPC call as an HTTP/2 stream: its state, its send and receive windows, and its frames. */
 
 import { Code, etcdError, type EtcdError } from '#core/base/etcd-error.ts';
-import { MARGINED_BYTES_MIN } from '#core/base/margins.ts';
 import type { OwedVisitor } from '#server/callers/evictor.ts';
 import type { Lane, Permit } from '#server/callers/lane.ts';
 import { REQUEST_COPIES } from '#server/callers/memory-pool.ts';
@@ -24,6 +23,8 @@ import { Upload } from './upload.ts';
 const STREAM_BYTES = 2048;
 /** Requests up to this size are covered by STREAM_BYTES and not accounted separately. */
 const SMALL_REQUEST_BYTES = 1024;
+/** A shorter unary request stays a view of its receive buffer. */
+const COPIED_BYTES_MIN = 4096;
 
 /** What a queued segment takes of V8's heap. The lane `events` may exceed the heap, so `calls` counts this. */
 const EVENT_SEGMENT_BYTES = 64;
@@ -129,7 +130,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     if (this.#inbound === undefined && isOneMessage(buf, start, end)) {
       const message = buf.subarray(start + MESSAGE_PREFIX_BYTES, end);
       // A view would pin the receive buffer while a streaming call retains it, or while a large write is pending.
-      this.#receiver?.message(isEnd && message.length < MARGINED_BYTES_MIN ? message : requestCopy(message));
+      this.#receiver?.message(isEnd && message.length < COPIED_BYTES_MIN ? message : requestCopy(message));
     } else {
       this.#input().data(buf, start, end);
       if (this.#upload !== undefined && this.#input().missingBytes === 0) this.#onUploaded(this.#upload);

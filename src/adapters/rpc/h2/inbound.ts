@@ -4,7 +4,6 @@
  */
 
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
-import { MARGINS_BYTES } from '#core/base/margins.ts';
 import type { CallReceiver } from '../transport.ts';
 import { decompress } from './decompress.ts';
 import { MessageAssembler, requestCopy } from './message-assembler.ts';
@@ -157,5 +156,5 @@ export class Inbound implements MessageSink {
 
 /** Copies a view, which would otherwise pin its entire receive buffer. */
 function ownCopy(bytes: Buffer): Buffer {
-  return bytes.length + MARGINS_BYTES >= bytes.buffer.byteLength ? bytes : requestCopy(bytes);
+  return bytes.length === bytes.buffer.byteLength ? bytes : requestCopy(bytes);
 }

@@ -1,20 +1,13 @@
 /** Reassembles gRPC messages from the DATA frames of a stream. */
 
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
-import { MARGINED_BYTES_MIN, MARGINS_BYTES, withinMargins } from '#core/base/margins.ts';
 import { messageTooLarge } from '../dispatcher.ts';
 import { STREAM_WINDOW_BYTES } from './connection-stream.ts';
 import { MESSAGE_PREFIX_BYTES } from './frame-writer.ts';
 
-/** A buffer for a complete request, which can become its log entry. */
-function requestBuffer(length: number): Buffer {
-  if (length < MARGINED_BYTES_MIN) return Buffer.allocUnsafeSlow(length);
-  return withinMargins(Buffer.allocUnsafeSlow(length + MARGINS_BYTES));
-}
-
 /** Copies a request out of its receive buffer. */
 export function requestCopy(request: Uint8Array): Buffer {
-  const copy = requestBuffer(request.length);
+  const copy = Buffer.allocUnsafeSlow(request.length);
   copy.set(request);
   return copy;
 }
@@ -100,7 +93,7 @@ export class MessageAssembler {
     }
     if (MESSAGE_PREFIX_BYTES + this.#length > STREAM_WINDOW_BYTES) this.#sink.reserve?.(this.#length);
     // The client can exceed the first window only once the memory of its message is reserved.
-    this.#body = requestBuffer(Math.min(this.#length, STREAM_WINDOW_BYTES));
+    this.#body = Buffer.allocUnsafeSlow(Math.min(this.#length, STREAM_WINDOW_BYTES));
     this.#bodyBytes = 0;
     if (this.#length === 0) this.#complete(this.#body);
     return at;
@@ -118,7 +111,7 @@ export class MessageAssembler {
   #bodyOf(bytes: number): Buffer {
     const body = this.#body as Buffer;
     if (bytes <= body.length) return body;
-    const larger = requestBuffer(this.#length);
+    const larger = Buffer.allocUnsafeSlow(this.#length);
     body.copy(larger, 0, 0, this.#bodyBytes);
     // The sink has never seen the first buffer.
     (body.buffer as ArrayBuffer).transfer(0);
