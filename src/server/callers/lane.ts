@@ -201,10 +201,7 @@ export class Lane {
         blockedBytes = expectedBytes;
         continue;
       }
-      this.#remove(connection, waiter);
-      // The loop visits this connection again, after the others.
-      if (this.#queues.delete(connection)) this.#queues.set(connection, queue);
-      waiter.onGranted(new Permit(this, bytes, connection));
+      this.#grant(connection, queue, waiter);
     }
   }
 
@@ -224,16 +221,14 @@ export class Lane {
     return refused;
   }
 
-  /** Grants waiters up to `bytesMax` beyond the lane's limit. The others keep waiting. */
+  /** Grants waiters up to `bytesMax` beyond the lane's limit, round-robin. The others keep waiting. */
   lend(bytesMax: number): void {
     let leftBytes = bytesMax;
     for (const [connection, queue] of this.#queues) {
-      for (const waiter of queue) {
-        if (waiter.bytes > leftBytes) break;
-        leftBytes -= waiter.bytes;
-        this.#remove(connection, waiter);
-        waiter.onGranted(new Permit(this, waiter.bytes, connection));
-      }
+      const [waiter] = queue;
+      if (waiter === undefined || waiter.bytes > leftBytes) continue;
+      leftBytes -= waiter.bytes;
+      this.#grant(connection, queue, waiter);
     }
   }
 
@@ -273,6 +268,13 @@ export class Lane {
     if (this.#isOverdue) return false;
     if (bytes <= pool.spareBytesOf(this)) return true;
     return 2 * expectedBytes <= aheadBytes && bytes <= pool.overtakingBytes && !this.#isGreedy(bytes, connection);
+  }
+
+  /** A loop over #queues visits this connection again, after the others. */
+  #grant(connection: unknown, queue: Set<Waiter>, waiter: Waiter): void {
+    this.#remove(connection, waiter);
+    if (this.#queues.delete(connection)) this.#queues.set(connection, queue);
+    waiter.onGranted(new Permit(this, waiter.bytes, connection));
   }
 
   #remove(connection: unknown, waiter: Waiter): boolean {

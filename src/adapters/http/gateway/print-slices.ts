@@ -7,24 +7,27 @@ import { Queue } from '#core/base/queue.ts';
 /** Within these bounds, a slice lasts as long as its responses have waited for other work. */
 const SLICE_MS_MIN = 2;
 const SLICE_MS_MAX = 10;
-/** A response may stop at a full socket, and leave the rest of the slice to the next one. */
+/** A response leaves the rest of the slice to the next one after this long, or at a full socket. */
+const SHARE_MS = 1;
 const RESUMED_MAX = 16;
 
 export class PrintSlices {
   readonly #waiting = new Queue<() => void>();
   /** Undefined while no response prints. Otherwise the next slice is scheduled. */
   #endMs: number | undefined;
+  #resumedMs = 0;
 
   /** Whether a response must call next() before it prints another piece. */
   isSpent(): boolean {
     const nowMs = performance.now();
-    if (this.#endMs !== undefined) return nowMs > this.#endMs;
+    if (this.#endMs !== undefined)
+      return nowMs > this.#endMs || (this.#waiting.size > 0 && nowMs > this.#resumedMs + SHARE_MS);
     this.#endMs = nowMs + SLICE_MS_MIN;
     this.#schedule();
     return false;
   }
 
-  /** Resolves in a later slice, in the order of the calls. */
+  /** Resolves in the order of the calls. */
   next(): Promise<void> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
@@ -33,9 +36,7 @@ export class PrintSlices {
   #schedule(): void {
     setImmediate(() => this.#begin());
     for (let i = 1; i < Math.min(this.#waiting.size, RESUMED_MAX); i++)
-      setImmediate(() => {
-        if (!this.isSpent()) this.#waiting.shift()?.();
-      });
+      setImmediate(() => this.#resume(performance.now()));
   }
 
   #begin(): void {
@@ -45,6 +46,12 @@ export class PrintSlices {
     if (this.#waiting.size === 0) return;
     this.#endMs = nowMs + Math.min(Math.max(waitedMs, SLICE_MS_MIN), SLICE_MS_MAX);
     this.#schedule();
+    this.#resume(nowMs);
+  }
+
+  #resume(nowMs: number): void {
+    if (nowMs > (this.#endMs ?? Infinity)) return;
+    this.#resumedMs = nowMs;
     this.#waiting.shift()?.();
   }
 }
