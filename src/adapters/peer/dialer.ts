@@ -2,7 +2,7 @@
 import { asError } from '#core/base/thrown.ts';
 import http, { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import https from 'node:https';
-import { isIP, type Socket } from 'node:net';
+import { isIP, type OnReadOpts, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock } from '#core/ports/clock.ts';
 import { KEEPALIVE_IDLE_MS, tuneSocket } from '#server/socket-options.ts';
@@ -26,6 +26,8 @@ export interface RequestOptions {
   readonly headers: OutgoingHttpHeaders;
   /** The connection pool. Without one, the request opens its own connection. */
   readonly connections?: Connections | undefined;
+  /** Node's option for reading into a reused buffer. Only for a request with its own connection. */
+  readonly onread?: OnReadOpts;
   /** The request is idempotent, so it is retried if a pooled connection turns out to be closed. */
   readonly isRepeatable?: boolean;
   /** Overrides the default limit on the response body. */
@@ -114,13 +116,13 @@ export class Dialer {
    * end the request.
    */
   request(address: PeerAddress, options: RequestOptions, onConnected: () => void = () => {}): ClientRequest {
-    const { method, path, headers, connections } = options;
+    const { method, path, headers, connections, onread } = options;
     // Node abandons an address when it tries the next one, so each must get most of the dial timeout.
     const dialing = {
       lookup: this.#names.lookup,
       autoSelectFamilyAttemptTimeout: Math.ceil(this.#timing.dialMs * 0.75),
     };
-    const common = { ...target(address, this.#origin), ...dialing, method, path, headers };
+    const common = { ...target(address, this.#origin), ...dialing, method, path, headers, onread };
     const request = address.secure
       ? https.request({ ...common, ...this.#tlsOptions(connections) })
       : http.request({ ...common, agent: connections?.http ?? false });

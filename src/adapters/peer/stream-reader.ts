@@ -7,6 +7,7 @@ import { MessageDecoder } from './codec/message-codec.ts';
 import { MsgAppDecoder } from './codec/msgapp-codec.ts';
 import type { StreamDecoder } from './codec/stream-codec.ts';
 import { readResponse } from './dialer.ts';
+import { DirectResponse } from './direct-response.ts';
 import { hexId, requestHeaders } from './headers.ts';
 import type { PeerContext } from './peer-context.ts';
 import type { PeerStatus } from './peer-status.ts';
@@ -60,7 +61,9 @@ export class StreamReader {
       this.#ended('no usable URL');
       return;
     }
+    const direct = new DirectResponse();
     const options = {
+      onread: direct.onread,
       method: 'GET' as const,
       path: `/raft/stream/${kind}/${hexId(context.self.id)}`,
       headers: { ...requestHeaders(context.self), 'X-Raft-To': hexId(peer) },
@@ -70,6 +73,7 @@ export class StreamReader {
       request.setTimeout(readMs, () => request.destroy(new Error(`nothing came for ${readMs} ms`)));
     });
     this.#request = request;
+    direct.attach(request);
     let reason = 'the peer closed the stream';
     let response: IncomingMessage | undefined;
     let code = '';
@@ -85,7 +89,7 @@ export class StreamReader {
       incoming.on('error', (error) => {
         reason = error.message;
       });
-      if (incoming.statusCode === 200) this.#read(incoming);
+      if (incoming.statusCode === 200) this.#read(incoming, direct);
       else void this.#refused(incoming).then((text) => this.#ended(text, false));
     });
     request.on('close', () => {
@@ -97,14 +101,14 @@ export class StreamReader {
     request.end();
   }
 
-  #read(response: IncomingMessage): void {
+  #read(response: IncomingMessage, direct: DirectResponse): void {
     const { context, peer, kind, status } = this.#deps;
     const decoder: StreamDecoder = kind === 'msgapp' ? new MsgAppDecoder(peer, context.self.id) : new MessageDecoder();
     const received = context.metrics.peerReceivedBytes.with(hexId(peer));
     status.seen(kind);
     this.#upSinceMs = context.clock.monotonicMs();
     context.logger.info('stream from peer established', { 'peer-id': hexId(peer), stream: kind });
-    response.on('data', (chunk: Buffer) => {
+    direct.read(response, (chunk) => {
       received.inc(chunk.length);
       let messages: Message[];
       try {

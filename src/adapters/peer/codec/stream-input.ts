@@ -1,5 +1,5 @@
 /**
- * Reads the fields of a stream from its chunks. Each field is collected in its final buffer, so that it pins no chunk.
+ * Reads the fields of a stream from chunks that their owner reuses. Each field is collected in its final buffer.
  *
  * A read returns undefined once it has consumed the chunk. Repeat that same read after the next push().
  */
