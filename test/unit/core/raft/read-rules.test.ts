@@ -3,7 +3,7 @@ import { utf8Encode } from '#core/base/utf8.ts';
 import { MessageType } from '#core/gen/raftpb.ts';
 import { ReadOnly } from '#core/raft/read-only.ts';
 import { confState, emptyDisk, type Member } from './support/member.ts';
-import { SmallCluster, message, sent } from './support/small-cluster.ts';
+import { SmallCluster, entry, message, sent } from './support/small-cluster.ts';
 
 const { MsgHeartbeat, MsgHeartbeatResp, MsgAppResp, MsgReadIndex, MsgReadIndexResp, MsgVoteResp } = MessageType;
 
@@ -77,6 +77,9 @@ describe('dissertation §6.4: linearizable reads', () => {
     one.raft.step(message(MsgAppResp, { from: 2n, term: 1, index: 1 }));
     one.settle();
     expect(sent(one, MsgHeartbeat)).toHaveLength(2);
+    one.raft.tick();
+    cluster.propose(1, 'a');
+    expect(served(one)).toEqual([['r', 1]]);
   });
 
   test('a leader that steps down drops its pending reads', () => {
@@ -90,6 +93,60 @@ describe('dissertation §6.4: linearizable reads', () => {
     cluster.settle();
     expect(served(one)).toEqual([]);
     expect(one.raft.role).toBe('follower');
+  });
+
+  test('a leader that is elected again confirms no read with the acknowledgements of its earlier term', () => {
+    const cluster = new SmallCluster(3);
+    const one = cluster.elect(1);
+    one.raft.readIndex(utf8Encode('first'));
+    cluster.settle();
+    cluster.elect(2);
+    cluster.elect(1);
+    cluster.cutOff.add(1n);
+    cluster.elect(2);
+    expect(one.raft.role).toBe('leader');
+    one.raft.readIndex(utf8Encode('stale'));
+    cluster.settle();
+    expect(served(one)).toEqual([['first', 1]]);
+  });
+
+  test('a leader that is elected again does not serve a read that it accepted while it was deposed', () => {
+    const cluster = new SmallCluster(3);
+    const one = cluster.elect(1);
+    cluster.cutOff.add(1n);
+    cluster.elect(2);
+    one.raft.readIndex(utf8Encode('stale'));
+    cluster.settle();
+    cluster.cutOff.clear();
+    cluster.member(2).raft.tick();
+    cluster.settle();
+    cluster.elect(1);
+    one.raft.readIndex(utf8Encode('fresh'));
+    cluster.settle();
+    expect(served(one)).toEqual([['fresh', 3]]);
+  });
+
+  test("a former leader passes a follower's read on to the new leader", () => {
+    const cluster = new SmallCluster(3);
+    const one = cluster.elect(1);
+    const three = cluster.member(3);
+    three.raft.readIndex(utf8Encode('r'));
+    three.takeReadys();
+    const [delayed] = sent(three, MsgReadIndex);
+    cluster.elect(2);
+    one.raft.step(delayed!);
+    cluster.settle();
+    expect([served(one), served(three)]).toEqual([[], [['r', 2]]]);
+  });
+
+  test('a heartbeat response whose context only begins with the round number confirms no read', () => {
+    const one = new SmallCluster(3).elect(1);
+    one.raft.readIndex(utf8Encode('r'));
+    one.takeReadys();
+    const [heartbeat] = sent(one, MsgHeartbeat);
+    one.raft.step(message(MsgHeartbeatResp, { from: 2n, term: 1, context: Uint8Array.of(...heartbeat!.context, 0) }));
+    one.takeReadys();
+    expect(served(one)).toEqual([]);
   });
 
   test('a sole voter serves reads without a heartbeat round, even if it has learners', () => {
@@ -123,7 +180,9 @@ describe('dissertation §6.4: linearizable reads', () => {
     const one = cluster.elect(1);
     one.raft.step(message(MsgReadIndex, { from: 2n }));
     one.raft.step(message(MsgHeartbeatResp, { from: 2n, term: 1, context: utf8Encode('???') }));
-    cluster.member(2).raft.step(message(MsgReadIndexResp, { from: 1n, term: 1, index: 1 }));
+    for (const entries of [[], [entry(0, 0, 'a'), entry(0, 0, 'b')]]) {
+      cluster.member(2).raft.step(message(MsgReadIndexResp, { from: 1n, term: 1, index: 1, entries }));
+    }
     cluster.settle();
     expect(served(cluster.member(2))).toEqual([]);
   });

@@ -96,6 +96,34 @@ test('a compaction waits for the last of the reads that delay it', async () => {
   expect(await valuesOf(second)).toEqual(OLD);
 });
 
+test('a read that delays a compaction keeps its deadline when another read finishes', async () => {
+  const { rig, endings } = await setUp();
+  const second = await rig.open({ ...ALL_KEYS, revision: 4 });
+  rig.compact();
+  second.close();
+  expect(rig.compactor.holds.size).toBe(1);
+  await rig.advance(300_000);
+  expect(endings).toMatchObject([{ code: Code.Unavailable }]);
+  expect(rig.store.finishedCompactRev).toBe(7);
+});
+
+test('a read has a deadline after an earlier read has delayed a compaction and finished', async () => {
+  const { rig, message } = await setUp();
+  rig.compact();
+  message.close();
+  const later = await rig.open();
+  rig.put('c', 'newer');
+  rig.compact();
+  await rig.advance(300_000);
+  await expect(later.next()).rejects.toMatchObject({ code: Code.Unavailable });
+});
+
+test('a compacted revision cannot be held, even while its deletion waits', async () => {
+  const { rig } = await setUp();
+  rig.compact();
+  expect(() => rig.compactor.holds.hold(6, () => {})).toThrow('a compacted revision cannot be held');
+});
+
 test('overlapping reads do not starve a compaction, and each has its own deadline', async () => {
   const { rig, message } = await setUp();
   rig.compact();

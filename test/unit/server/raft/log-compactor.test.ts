@@ -152,6 +152,13 @@ describe('LogCompactor', () => {
     expect([state.errors, state.released, state.compacted]).toEqual([['EIO'], [], []]);
   });
 
+  test('writes no snapshot record at or before the last one, even if the log exceeds its memory limit', () => {
+    const { state, compactor } = setUp({ marked: 5000 });
+    state.logBytes = 1_000_001;
+    for (const index of [4999, 5000]) compactor.flushed(index, CONF_STATE);
+    expect(state.marks).toEqual([]);
+  });
+
   test('writes no snapshot record after stop()', () => {
     const { state, compactor } = setUp();
     compactor.stop();

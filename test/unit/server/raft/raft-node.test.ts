@@ -296,6 +296,23 @@ describe('linearizable reads', () => {
     expect(keysOf(cluster.member(3))).toEqual(['k']);
   });
 
+  test('on a sole voter wait only while a committed entry is not applied', async () => {
+    const cluster = new ClusterRig(1);
+    await cluster.elect(1);
+    const member = cluster.member(1);
+    expect(member.node.linearizable()).toBeUndefined();
+    member.isBlocked = true;
+    put(member, 'k');
+    await cluster.advance(100);
+    const late = read(member);
+    await cluster.advance(100);
+    expect(late.text).toBe('waiting');
+    member.isBlocked = false;
+    member.applyLoop.resume();
+    await cluster.advance(100);
+    expect([late.text, keysOf(member)]).toEqual(['ok', ['k']]);
+  });
+
   test('time out on the minority side of a partition', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
@@ -344,6 +361,30 @@ describe('linearizable reads', () => {
     await cluster.advance(300);
     expect(early.text).toBe('ok');
   });
+});
+
+test('a leader is confirmed only while it reaches a quorum', async () => {
+  const cluster = new ClusterRig(3);
+  await cluster.elect(1);
+  const confirm = async (): Promise<string> => {
+    const outcome = { text: 'waiting' };
+    watch(cluster.member(1).node.confirmLeader() ?? Promise.resolve(), outcome);
+    await cluster.advance(200);
+    return outcome.text;
+  };
+  expect(await confirm()).toBe('ok');
+  cluster.cutOff.add(1n);
+  expect(await confirm()).toBe('waiting');
+});
+
+test.each(['linearizable', 'confirmLeader'] as const)('%s() fails on a stopped member', async (method) => {
+  const cluster = new ClusterRig(3);
+  const { node } = cluster.member(1);
+  node.stop();
+  const outcome = { text: 'waiting' };
+  watch(node[method]() ?? Promise.resolve(), outcome);
+  await cluster.advance(10);
+  expect(outcome.text).toContain('server stopped');
 });
 
 test('an entry from a previous run that has the ID of a pending proposal is applied with its own content', async () => {

@@ -67,6 +67,18 @@ describe('batched linearizable reads', () => {
     expect(read.text).toBe('ok');
   });
 
+  test('a leadership probe waits for the response, and then frees its capacity once', async () => {
+    const rig = new Rig();
+    let isConfirmed = false;
+    void rig.batcher.addProbe().then(() => (isConfirmed = true));
+    rig.batcher.begin();
+    await rig.settle();
+    expect([isConfirmed, rig.batcher.size]).toEqual([false, 1]);
+    rig.respond(0, 0);
+    await rig.settle();
+    expect([isConfirmed, rig.batcher.size]).toEqual([true, 0]);
+  });
+
   test('share one ReadIndex request, but a read that arrives after it was sent needs a new one', async () => {
     const rig = new Rig();
     const early = [rig.read(), rig.read()];
@@ -111,6 +123,46 @@ describe('batched linearizable reads', () => {
     expect(read.text).toBe('ok');
     await rig.tick(1000);
     expect(rig.requests.length).toBe(3);
+  });
+
+  test('are not completed by a delayed response to a request that was sent before they arrived', async () => {
+    const rig = new Rig();
+    const early = rig.read();
+    rig.batcher.begin();
+    await rig.tick(500);
+    const late = rig.read();
+    rig.batcher.begin();
+    rig.respond(0, 0);
+    await rig.settle();
+    expect([early.text, late.text, rig.batcher.size]).toEqual(['ok', 'waiting', 1]);
+  });
+
+  test('free their capacity once if a response is repeated', () => {
+    const rig = new Rig();
+    rig.read();
+    rig.batcher.begin();
+    rig.respond(0, 0);
+    rig.respond(0, 0);
+    expect(rig.batcher.size).toBe(0);
+  });
+
+  test('time out while they wait for a request', async () => {
+    const rig = new Rig();
+    const read = rig.read();
+    await rig.tick(TIMEOUT_MS);
+    expect(read.text).toBe('request timed out');
+  });
+
+  test('keep their own deadlines when they share a request', async () => {
+    const rig = new Rig();
+    const early = rig.read();
+    await rig.tick(1);
+    const late = rig.read();
+    rig.batcher.begin();
+    await rig.tick(TIMEOUT_MS - 1);
+    rig.respond(0, 0);
+    await rig.settle();
+    expect([early.text, late.text, rig.batcher.size]).toEqual(['request timed out', 'ok', 0]);
   });
 
   test('time out if no response arrives, or if the read index is not applied', async () => {

@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { encodeEntry, type EntryInit } from '#core/gen/raftpb.ts';
 import type { File, FileCreated } from '#core/ports/file-system.ts';
 import { silentLogger } from '#core/ports/logger.ts';
@@ -429,8 +429,54 @@ describe('WAL segments', () => {
       const wal = tenSegments(1);
       wal.markSnapshot({ index: 9, term: 1 }, note('mark 9'));
       runIteration();
-      wal.release(9);
-      expect(names().length).toBeGreaterThanOrEqual(10);
+      expect(calls).not.toContain('mark 9');
+      release(wal, 9);
+      expect(names()[0]).toBe(segmentName(0, 0).name);
+    });
+
+    test('deletes nothing if the snapshot record could not be written', () => {
+      const wal = tenSegments(1);
+      fs.faults.write = { code: 'EIO', afterBytes: 0 };
+      mark(wal, 9);
+      expect(calls.at(-1)).toContain('EIO');
+      fs.faults.write = undefined;
+      release(wal, 9);
+      expect(wal.usage()).toMatchObject({ deletedBytes: 0, trimmableBytes: 0 });
+      fs.crash();
+      expect(openWal(options(), 0).log.entries).toHaveLength(10);
+    });
+
+    test('leaves no gap behind a segment that cannot be deleted, and tries it again later', () => {
+      const wal = tenSegments(1);
+      mark(wal, 9);
+      const before = names();
+      const error = Object.assign(new Error('EIO: unlink'), { code: 'EIO' });
+      vi.spyOn(fs, 'removeAsync').mockImplementationOnce((_path, done) => loop.defer(() => done(error)));
+      release(wal, 9);
+      expect(names()).toEqual(before);
+      release(wal, 9);
+      expect(names()).toEqual(before.slice(8));
+    });
+
+    test('continues past a segment that an operator has deleted', () => {
+      const wal = tenSegments(1);
+      mark(wal, 9);
+      const error = Object.assign(new Error('ENOENT: unlink'), { code: 'ENOENT' });
+      fs.remove(`${DIR}/${names()[0]}`);
+      vi.spyOn(fs, 'removeAsync').mockImplementationOnce((_path, done) => loop.defer(() => done(error)));
+      release(wal, 9);
+      expect(names()[0]).toBe(segmentName(8, 9).name);
+    });
+
+    test('a trim frees the bytes that were reported as trimmable', () => {
+      const wal = tenShortSegments(5);
+      mark(wal, 9);
+      const { trimmableBytes } = wal.usage();
+      expect(trimmableBytes).toBeGreaterThan(8 * 500);
+      mark(wal, 10);
+      wal.trim(10, trimmableBytes, () => {});
+      loop.runAll();
+      expect(wal.usage().deletedBytes).toBe(trimmableBytes);
     });
   });
 });
