@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { EMPTY } from '#core/base/bytes.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
-import { MessageType } from '#core/gen/raftpb.ts';
+import { ConfChangeType, MessageType } from '#core/gen/raftpb.ts';
 import { ReadOnly } from '#core/raft/read-only.ts';
 import { confState, emptyDisk, type Member } from './support/member.ts';
 import { SmallCluster, entry, message, sent } from './support/small-cluster.ts';
@@ -79,6 +80,38 @@ describe('dissertation §6.4: linearizable reads', () => {
     expect(sent(one, MsgHeartbeat)).toHaveLength(2);
     one.raft.tick();
     cluster.propose(1, 'a');
+    expect(served(one)).toEqual([['r', 1]]);
+  });
+
+  test("a new leader serves no read while its commit index stops at an earlier leader's conf change", () => {
+    const cluster = new SmallCluster(3);
+    const one = cluster.elect(1);
+    const two = cluster.member(2);
+    one.raft.proposeConfChange({ id: 0n, type: ConfChangeType.ConfChangeUpdateNode, nodeId: 3n, context: EMPTY });
+    one.raft.propose([utf8Encode('a')]);
+    one.settle();
+    for (const append of sent(one)) cluster.member(Number(append.to)).raft.step(append);
+    two.settle();
+    for (const response of sent(two)) one.raft.step(response);
+    one.settle();
+    expect([one.raft.committed, two.raft.committed]).toEqual([3, 1]);
+    cluster.cutOff.add(1n);
+    two.raft.campaign();
+    two.settle();
+    two.raft.step(message(MsgVoteResp, { from: 3n, to: 2n, term: 2 }));
+    two.raft.readIndex(utf8Encode('r'));
+    cluster.settle();
+    expect(served(two)).toEqual([['r', 4]]);
+  });
+
+  test('a pending read is served once the only other voter is removed', () => {
+    const one = new SmallCluster(2).elect(1);
+    one.raft.proposeConfChange({ id: 0n, type: ConfChangeType.ConfChangeRemoveNode, nodeId: 2n, context: EMPTY });
+    one.raft.readIndex(utf8Encode('r'));
+    one.settle();
+    expect(served(one)).toEqual([]);
+    one.raft.step(message(MsgAppResp, { from: 2n, term: 1, index: 2 }));
+    one.settle();
     expect(served(one)).toEqual([['r', 1]]);
   });
 
@@ -173,6 +206,15 @@ describe('dissertation §6.4: linearizable reads', () => {
     expect([read(), read(), read()]).toEqual([true, true, false]);
     cluster.settle();
     expect(read()).toBe(true);
+  });
+
+  test("reads that wait for a new leader's first commit count towards pendingReadsMax", () => {
+    const one = new SmallCluster(3, { pendingReadsMax: 2 }).member(1);
+    one.raft.campaign();
+    one.settle();
+    one.raft.step(message(MsgVoteResp, { from: 2n, term: 1 }));
+    const read = () => one.raft.readIndex(utf8Encode('r'));
+    expect([read(), read(), read()]).toEqual([true, true, false]);
   });
 
   test('malformed ReadIndex requests and responses are ignored', () => {

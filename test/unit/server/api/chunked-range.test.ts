@@ -118,6 +118,16 @@ test('a read has a deadline after an earlier read has delayed a compaction and f
   await expect(later.next()).rejects.toMatchObject({ code: Code.Unavailable });
 });
 
+test('a hold that has reached its deadline delays no compaction, even if its owner never releases it', async () => {
+  const { rig, message } = await setUp();
+  const endings: EtcdError[] = [];
+  rig.compactor.holds.hold(4, (error) => endings.push(error));
+  message.close();
+  rig.compact();
+  await rig.advance(300_000);
+  expect([endings.length, rig.store.finishedCompactRev]).toEqual([1, 7]);
+});
+
 test('a compacted revision cannot be held, even while its deletion waits', async () => {
   const { rig } = await setUp();
   rig.compact();

@@ -121,6 +121,14 @@ describe('a follower that was sent a snapshot', () => {
     expect([held, feed.feed(FOLLOWER)]).toEqual([undefined, false]);
   });
 
+  test('keeps its WAL segments while another follower is sent a later snapshot', () => {
+    feed.begin(FOLLOWER, { index: 10, term: 2 });
+    feed.begin(FOLLOWER + 1n, { index: 35, term: 3 });
+    expect(held).toBe(10);
+    feed.ended(FOLLOWER, false);
+    expect(held).toBe(35);
+  });
+
   test('has no more in flight than the memory plan allows', async () => {
     memory.inflightBytes = 2 * MEGABYTE.length;
     beginFeed();

@@ -159,6 +159,13 @@ describe('LogCompactor', () => {
     expect(state.marks).toEqual([]);
   });
 
+  test('counts the entries until the next snapshot record from an installed snapshot', () => {
+    const { state, compactor } = setUp();
+    compactor.restart(5000);
+    for (const index of [5000, 5999, 6000]) compactor.flushed(index, CONF_STATE);
+    expect(state.marks).toMatchObject([{ index: 6000 }]);
+  });
+
   test('writes no snapshot record after stop()', () => {
     const { state, compactor } = setUp();
     compactor.stop();

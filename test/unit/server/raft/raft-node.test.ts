@@ -327,6 +327,17 @@ describe('linearizable reads', () => {
     ]);
   });
 
+  test('time out before their deadline if the member expires them', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    cluster.cutOff.add(1n);
+    const pending = read(cluster.member(1));
+    await cluster.advance(100);
+    cluster.member(1).node.expireReads();
+    await cluster.advance(10);
+    expect(pending.text).toBe('EtcdError: etcdserver: request timed out');
+  });
+
   test('that are pending during a leader change complete under the new leader', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);

@@ -39,6 +39,10 @@ test('pays for a shortage once, although the free space is sampled late', () => 
   expect(setUp(20)(20, 20, 20, 0, 0)).toEqual({ deletedBytes: 20, flushes: 1, warnings: 0 });
 });
 
+test('pays for a second shortage, and no more, if the first deletion shows only after three polls', () => {
+  expect(setUp(100)(20, 20, 20, 20, 0, 5).deletedBytes).toBe(25);
+});
+
 test('stops at the limit of the flushes, and warns once of entries that the backup lacks', () => {
   expect(setUp(20)(21, 500, 500)).toMatchObject({ deletedBytes: 100, warnings: 1 });
 });
