@@ -28,6 +28,8 @@ const CHUNKING_OVERHEAD_BYTES = 256 * 1024;
 const CHUNKING_FACTOR = 4;
 /** The longest unread body after which a connection stays open. */
 const DISCARDED_BYTES_MAX = 16 * 1024 ** 2;
+/** ASCII text up to this size goes to the socket as a string. A Buffer would stay as garbage, and force collections. */
+const ASCII_BYTES_MAX = 32 * 1024;
 
 /** Takes ownership of connections that upgrade to WebSocket. */
 export interface WebSocketHandler {
@@ -192,17 +194,28 @@ async function sendPart(
   onProgress: HttpResponse['onProgress'],
 ): Promise<void> {
   const byteLength = typeof part === 'string' ? Buffer.byteLength(part) : part.byteLength;
-  const [before, after] = isChunked ? [`${byteLength.toString(16)}\r\n`, '\r\n'] : ['', ''];
-  if (typeof part === 'string') return sendText(out, before + part + after, onProgress);
-  await sendText(out, before, onProgress);
-  for await (const text of part.texts) {
-    if (out.destroyed) return;
-    await sendText(out, text, onProgress);
+  if (isChunked) out.write(`${byteLength.toString(16)}\r\n`, 'latin1');
+  if (typeof part === 'string') await sendText(out, part, onProgress, byteLength);
+  else {
+    for await (const text of part.texts) {
+      if (out.destroyed) return;
+      await sendText(out, text, onProgress);
+    }
   }
-  await sendText(out, after, onProgress);
+  if (isChunked && !out.destroyed) out.write('\r\n', 'latin1');
 }
 
-async function sendText(out: ServerResponse, text: string, onProgress: HttpResponse['onProgress']): Promise<void> {
+async function sendText(
+  out: ServerResponse,
+  text: string,
+  onProgress: HttpResponse['onProgress'],
+  byteLength = Buffer.byteLength(text),
+): Promise<void> {
+  if (byteLength === text.length && byteLength <= ASCII_BYTES_MAX) {
+    if (!out.write(text, 'latin1')) await drained(out);
+    onProgress?.(byteLength);
+    return;
+  }
   for (const piece of piecesOf(Buffer.from(text), onProgress)) {
     if (out.destroyed) return;
     if (!out.write(piece)) await drained(out);

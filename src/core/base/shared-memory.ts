@@ -3,6 +3,10 @@
  * garbage collector, one second of responses would use more memory than everything else. A buffer that is never
  * released is still collected.
  */
+
+/** Only segments of at least this size are freed explicitly. Smaller ones may share a buffer and gain little. */
+export const FREED_BYTES_MIN = 16 * 1024;
+
 const users = new WeakMap<ArrayBufferLike, number>();
 const reusers = new WeakMap<ArrayBufferLike, (buffer: ArrayBuffer) => void>();
 

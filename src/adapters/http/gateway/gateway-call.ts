@@ -1,4 +1,6 @@
 /** One gateway call. To the dispatcher it looks like a call from a gRPC transport. */
+import { FramedBlock } from '#core/base/framed-block.ts';
+import { FREED_BYTES_MIN, releaseShared } from '#core/base/shared-memory.ts';
 import type { Lane } from '#server/callers/lane.ts';
 import type { MemoryPool } from '#server/callers/memory-pool.ts';
 import { ExchangeMemory } from '../exchange-memory.ts';
@@ -15,7 +17,7 @@ export class GatewayCall implements GatewayTransportCall {
   /** Has no common name: as in etcd, a client certificate does not authenticate a gateway call. */
   readonly peer: GatewayTransportCall['peer'];
   readonly timeoutMs: number | undefined;
-  /** Holds each segment of a response until the reader of next() releases it. */
+  /** Holds each segment of a response until the reader of next() calls release(). */
   readonly memory: ExchangeMemory;
   /** Whether next() returns the chunks of one message. */
   isChunked = false;
@@ -23,6 +25,8 @@ export class GatewayCall implements GatewayTransportCall {
   readonly #request: HttpRequest;
   #onOver: (() => void) | undefined;
   readonly #messages: ResponseMessage[] = [];
+  /** The last segment of each buffer that the call may free. */
+  readonly #owned = new Set<Uint8Array>();
   #backlogBytes = 0;
   #status: Status | undefined;
   #receiver: GatewayReceiver | undefined;
@@ -84,6 +88,12 @@ export class GatewayCall implements GatewayTransportCall {
     }
   }
 
+  /** Call for each segment of a message, in order. The segment must not be read afterwards. */
+  release(segment: Uint8Array): void {
+    this.memory.release(segment);
+    if (this.#owned.delete(segment)) releaseShared(segment);
+  }
+
   /** Resolves when the handler accepts more requests or the call has ended. */
   async readable(): Promise<void> {
     while (this.#isPaused && this.#status === undefined) await this.#change();
@@ -105,24 +115,24 @@ export class GatewayCall implements GatewayTransportCall {
   }
 
   sendMessage(head: Uint8Array, tail?: Uint8Array): void {
-    this.#push(tail === undefined ? [head] : [head, tail]);
+    this.#push({ segments: tail === undefined ? [head] : [head, tail] });
   }
 
-  sendSegments({ segments }: Segmented): void {
-    this.#push(segments);
+  sendSegments(message: Segmented): void {
+    this.#push(message);
   }
 
   sendStatus(code: number, message: string): void {
     if (this.#status === undefined) this.#end({ code, message });
   }
 
-  sendChunk({ segments }: Segmented): void {
+  sendChunk(chunk: Segmented): void {
     this.isChunked = true;
-    this.#push(segments);
+    this.#push(chunk);
   }
 
   sendUnary(message: Uint8Array | Segmented): void {
-    this.#push('segments' in message ? message.segments : [message]);
+    this.#push('segments' in message ? message : { segments: [message] });
     this.sendStatus(0, '');
   }
 
@@ -135,13 +145,23 @@ export class GatewayCall implements GatewayTransportCall {
     this.#wake();
   }
 
-  #push(segments: readonly Uint8Array[]): void {
+  #push({ segments, isOwn }: Segmented): void {
     if (this.#status !== undefined) return;
+    if (isOwn === true) this.#own(segments);
     const message = { segments: [...segments], length: segments.reduce((sum, { length }) => sum + length, 0) };
     for (const segment of segments) this.memory.retain(segment, this.#laneOf(message.length));
     this.#messages.push(message);
     this.#backlogBytes += message.length;
     this.#wake();
+  }
+
+  #own(segments: readonly Uint8Array[]): void {
+    for (let at = 0; at < segments.length; at++) {
+      const block = FramedBlock.at(segments, at);
+      if (block !== undefined) at += block.segments.length - 1;
+      const last = segments[at] as Uint8Array;
+      if (block !== undefined || last.length >= FREED_BYTES_MIN) this.#owned.add(last);
+    }
   }
 
   #end(status: Status): void {

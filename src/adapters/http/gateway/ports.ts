@@ -8,6 +8,8 @@ export interface ResponseMessage {
 
 export interface Segmented {
   readonly segments: readonly Uint8Array[];
+  /** See BufferList.isOwn. */
+  readonly isOwn?: boolean;
 }
 
 /** The gateway's side of a call. Mirrors TransportCall in src/adapters/rpc/transport.ts. */

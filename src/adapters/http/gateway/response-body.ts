@@ -41,7 +41,7 @@ export async function* streamBody(
       yield message.length <= SHORT_BYTES_MAX
         ? `{"result":${streamPrinter.print(schema, joined(message))}}\n`
         : await longLine(schema, call, message);
-      for (const segment of message.segments.splice(0)) call.memory.release(segment);
+      for (const segment of message.segments.splice(0)) call.release(segment);
       call.memory.bufferBytes = 0;
     }
     const { status } = call;
@@ -88,11 +88,11 @@ async function longLine(schema: MessageSchema, call: GatewayCall, message: Respo
 }
 
 /** Empties the message, and releases each segment once it is printed. */
-function* takeSegments({ memory }: GatewayCall, { segments }: ResponseMessage): Generator<Uint8Array> {
+function* takeSegments(call: GatewayCall, { segments }: ResponseMessage): Generator<Uint8Array> {
   segments.reverse();
   for (let segment = segments.pop(); segment !== undefined; segment = segments.pop()) {
     yield segment;
-    memory.release(segment);
+    call.release(segment);
   }
 }
 

@@ -86,7 +86,7 @@ export class ResponsePrinter {
   #message(schema: MessageSchema, reader: WireReader): string {
     const slots: Slots = [];
     while (reader.more()) this.#read(schema, reader, slots);
-    return this.#assemble(schema, slots).join('');
+    return this.#assemble(schema, slots);
   }
 
   #read(schema: MessageSchema, reader: WireReader, slots: Slots, tag = reader.tag()): void {
@@ -135,18 +135,18 @@ export class ResponsePrinter {
     }
   }
 
-  #assemble(schema: MessageSchema, slots: Slots): string[] {
+  /** Concatenation copies nothing, whereas join() would copy a value once for each enclosing message. */
+  #assemble(schema: MessageSchema, slots: Slots): string {
     const { separator } = this.#style;
-    const segments = ['{'];
+    let text = '{';
     for (const { index, name, repeated } of schema.fields) {
-      const texts = slots[index];
-      if (texts === undefined) continue;
-      segments.push(`${segments.length > 1 ? separator : ''}"${name}":${repeated ? '[' : ''}`);
-      for (const [i, text] of texts.entries()) segments.push(i > 0 ? separator + text : text);
-      if (repeated) segments.push(']');
+      const values = slots[index];
+      if (values === undefined) continue;
+      text += `${text.length > 1 ? separator : ''}"${name}":${repeated ? '[' : ''}`;
+      for (const [i, value] of values.entries()) text += i > 0 ? separator + value : value;
+      if (repeated) text += ']';
     }
-    segments.push('}');
-    return segments;
+    return `${text}}`;
   }
 }
 

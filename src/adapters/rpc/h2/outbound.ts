@@ -3,6 +3,7 @@
 import { must } from '#core/base/assert.ts';
 import { FramedBlock, GAP_BYTES, PAYLOAD_BYTES, STRIDE_BYTES } from '#core/base/framed-block.ts';
 import { Queue } from '#core/base/queue.ts';
+import { FREED_BYTES_MIN } from '#core/base/shared-memory.ts';
 import type { OwedVisitor } from '#server/callers/evictor.ts';
 import type { Lane } from '#server/callers/lane.ts';
 import type { MemoryPool } from '#server/callers/memory-pool.ts';
@@ -14,8 +15,6 @@ import { type FrameWriter, MESSAGE_PREFIX_BYTES, putMessagePrefix } from './fram
  * (SingleKeyResponse), so one that waits for a slow client would pin the entire buffer.
  */
 const COPIED_BYTES_MAX = 4096;
-/** Only segments of at least this size are freed explicitly. Smaller ones may share a buffer and gain little. */
-const FREED_BYTES_MIN = 16 * 1024;
 
 export class Outbound {
   readonly #segments = new Queue<Uint8Array | FramedBlock>();

@@ -70,6 +70,8 @@ export function registerKv(
 
 /** Up to this size, the segments of a response are concatenated: one write is cheaper than several. */
 const JOINED_BYTES_MAX = 16 * 1024;
+/** A single segment up to this size is left to the garbage collector, because it can often be written at once. */
+const COLLECTED_BYTES_MAX = 128 * 1024;
 
 /** For segments that were read for this response, so the transport may free them (see BufferList.isOwn). */
 function ownMessageOf(segments: readonly Uint8Array[]): UnaryResponse {
@@ -78,7 +80,7 @@ function ownMessageOf(segments: readonly Uint8Array[]): UnaryResponse {
 
 function messageOf(segments: readonly Uint8Array[], isOwn = false): UnaryResponse {
   const [only] = segments;
-  if (only !== undefined && segments.length === 1) return only;
+  if (only !== undefined && segments.length === 1 && !(isOwn && only.length > COLLECTED_BYTES_MAX)) return only;
   const message = new BufferList(segments, isOwn);
   return message.length <= JOINED_BYTES_MAX ? Buffer.concat(segments) : message;
 }

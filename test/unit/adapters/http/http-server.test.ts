@@ -62,7 +62,7 @@ describe('HttpServer', () => {
     socket.write('GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n');
     const wire = Buffer.concat(await socket.toArray()).toString();
     expect(wire.slice(wire.indexOf('\r\n\r\n') + 4)).toBe(`1\r\na\r\n9c40\r\n${long}\r\n1\r\nb\r\n0\r\n\r\n`);
-    expect(progress).toEqual([6, 16_384, 16_384, 7240, 6]);
+    expect(progress).toEqual([1, 16_384, 16_384, 7232, 1]);
   });
 
   it('passes method, path, query and headers to the handler, and sends its response', async () => {

@@ -9,6 +9,8 @@ import { JsonGateway } from '#adapters/http/gateway/gateway.ts';
 import type { GatewayTransportCall } from '#adapters/http/gateway/ports.ts';
 import { WebSocketGateway } from '#adapters/http/gateway/web-socket.ts';
 import { textsOf, type BodyPart, type HttpRequest, type HttpResponse } from '#adapters/http/http-message.ts';
+import { FramedBlock, GAP_BYTES, PAYLOAD_BYTES } from '#core/base/framed-block.ts';
+import { shareAmong } from '#core/base/shared-memory.ts';
 import { encodeEvent, encodeKeyValue } from '#core/gen/mvccpb.ts';
 import { encodePutResponse, encodeRangeResponse, encodeWatchResponse } from '#core/gen/rpc.ts';
 import { MemoryPool } from '#server/callers/memory-pool.ts';
@@ -130,6 +132,34 @@ test('calls that share a large response each need only a window to print it', as
   };
   await Promise.all(responses.map(read));
   expect([Math.ceil(peakBytes / MIB), pool.usedBytes]).toEqual([3, 0]);
+});
+
+/** The same message as a reader thread sends it. */
+function inBlock([encoded]: Uint8Array[]): Uint8Array[] {
+  const { length } = encoded!;
+  const { segments } = new FramedBlock(new Uint8Array(length + Math.ceil(length / PAYLOAD_BYTES) * GAP_BYTES));
+  for (const [at, segment] of segments.entries())
+    segment.set(encoded!.subarray(at * PAYLOAD_BYTES, (at + 1) * PAYLOAD_BYTES));
+  return segments;
+}
+
+test.each([
+  { form: 'one segment', isOwn: true, segments: rangeOf(300_000).segments },
+  { form: 'a block', isOwn: true, segments: inBlock(rangeOf(300_000).segments) },
+  { form: 'one segment', isOwn: false, segments: rangeOf(300_000).segments },
+])('the last call that prints $form frees it if it is owned: $isOwn', async ({ isOwn, segments }) => {
+  const { put, next } = rig(2);
+  const responses = [put(4, '/v3/kv/range'), put(4, '/v3/kv/range')];
+  shareAmong(segments[0]!, responses.length);
+  for (const _ of responses) (await next()).sendUnary({ segments, isOwn });
+  const isFreed = [];
+  for (const response of responses) {
+    let json = '';
+    for await (const text of textsOf((await response).body as AsyncIterable<BodyPart>)) json += text;
+    expect(JSON.parse(json).kvs[0].value).toBe('A'.repeat(400_000));
+    isFreed.push(segments[0]!.length === 0);
+  }
+  expect(isFreed).toEqual([false, isOwn]);
 });
 
 test('a response is counted until a WebSocket client has read it, and arrives as one message', async () => {
