@@ -70,14 +70,19 @@ function ownGroup(read: ReadText): { dirs: string[]; isV1: boolean } {
 /** The directories of the cgroup and of its visible ancestors, innermost first. */
 function groupDirs(group: string, isV1: boolean, read: ReadText): string[] {
   const type = isV1 ? / - cgroup \S+ (?:\S*,)?memory(?:,|$)/ : / - cgroup2 /;
-  // A later mount hides an earlier one.
-  const mount = (read(MOUNTS_FILE) ?? '').split('\n').findLast((line) => type.test(line));
-  const [, , , root = '/', mountPoint] = mount?.split(' ') ?? [];
-  if (mountPoint === undefined) return [];
+  // A later mount hides an earlier one at the same path.
+  const roots = new Map<string, string>();
+  for (const line of (read(MOUNTS_FILE) ?? '').split('\n').filter((each) => type.test(each))) {
+    const [, , , root = '/', mountPoint = ''] = line.split(' ');
+    roots.set(mountPoint, root);
+  }
   // Without a cgroup namespace, a container has its own cgroup mounted, but reads the host's path for it.
-  const isBelowRoot = `${group}/`.startsWith(join(root, '/')) && !group.includes('/..');
+  const holdsGroup = (root: string): boolean => `${group}/`.startsWith(join(root, '/')) && !group.includes('/..');
+  // Other cgroups may have mounts of their own, as the kubelet's have on a Kind node.
+  const [mountPoint, root] = [...roots].findLast(([, each]) => holdsGroup(each)) ?? [...roots].at(-1) ?? [];
+  if (mountPoint === undefined || root === undefined) return [];
   const dirs: string[] = [];
-  for (let path = join('/', isBelowRoot ? group.slice(root.length) : ''); path !== '/'; path = dirname(path)) {
+  for (let path = join('/', holdsGroup(root) ? group.slice(root.length) : ''); path !== '/'; path = dirname(path)) {
     dirs.push(join(mountPoint, path));
   }
   return [...dirs, mountPoint];

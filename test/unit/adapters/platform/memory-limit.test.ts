@@ -44,6 +44,17 @@ test('a cgroup v1 container is limited by a parent that it cannot see', () => {
   expect(memoryOf('4:memory:/pod/c\n', V1_MOUNT('/pod/c'), files).limitBytes).toBe(6000);
 });
 
+test('a later mount of another cgroup is ignored, and one at the same path hides the earlier', () => {
+  const kubelet = '50 40 0:36 /kubelet /cg/memory/kubelet rw,relatime - cgroup cgroup rw,memory\n';
+  const files = {
+    '/cg/memory/memory.limit_in_bytes': '9000\n',
+    '/cg/memory/a/memory.limit_in_bytes': '4000\n',
+    '/cg/memory/kubelet/memory.limit_in_bytes': '1000\n',
+  };
+  expect(memoryOf('4:memory:/a\n', V1_MOUNT('/') + kubelet, files).limitBytes).toBe(4000);
+  expect(memoryOf('4:memory:/a\n', V1_MOUNT('/') + V1_MOUNT('/a'), files).limitBytes).toBe(9000);
+});
+
 test('there is no limit without cgroups', () => {
   expect(cgroupMemory(() => undefined)).toEqual({ limitBytes: Infinity, usedBytes: undefined });
 });
