@@ -7,6 +7,7 @@ import {
   openSync,
   rmSync,
   statfsSync,
+  statSync,
   truncateSync,
   writeFileSync,
   writeSync,
@@ -15,6 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, onTestFinished, type TestContext } from 'vitest';
+import { databasePath } from '../../support/file-damage.ts';
 import { http } from '../../support/http.ts';
 import { lacks, need } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
@@ -297,9 +299,12 @@ it('a defragmentation on a tight volume refuses no write, and fails if its copy 
   while (!(await Promise.race([defragmenting, sleep(5, false)]))) await client.put({ key: 'small', value: 'x' });
   expect((await client.alarm({})).alarms).toEqual([]);
 
-  // The former file is freed in the background.
-  await expect.poll(() => statfsSync(dir).bavail * statfsSync(dir).bsize).toBeGreaterThan(40 * MIB);
-  leaveFree(30);
+  // The member frees the former file and old WAL segments in the background. The filler takes that space too.
+  const besideDatabase = (): number => {
+    leaveFree(25);
+    return 200 * MIB - statSync(join(dir, 'filler')).size - statSync(databasePath(server.dataDir)).size;
+  };
+  await expect.poll(besideDatabase, { timeout: 30_000 }).toBeLessThan(40 * MIB);
   await expect(client.defragment()).rejects.toThrow('no space for the copy');
   await client.put({ key: 'small', value: 'x' });
 });
