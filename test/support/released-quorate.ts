@@ -27,7 +27,7 @@ const COMMITS = {
 export type Release = keyof typeof COMMITS;
 /** The releases with storage format 1. */
 export const RELEASES = ['0.1.0', '0.2.0'] as const;
-export const PREVIOUS: Release = '0.5.0';
+export const PREVIOUS: Release = '0.6.0';
 
 /** A shallow clone lacks the commit from which a release is built. */
 export function releaseCommit(release: Release): Need {
