@@ -1,6 +1,6 @@
 /** The interface of a benchmark case. */
 import type { Cluster, ClusterOptions } from './servers/cluster.ts';
-import type { Contender, MemberPlace, Server, ServerKind } from './servers/server.ts';
+import type { Contender, MemberPlace, Server, ServerKind, ServerSpec } from './servers/server.ts';
 import type { Usage } from './servers/tool.ts';
 import type { Sizes } from './sizes.ts';
 import type { Better } from './statistics.ts';
@@ -54,6 +54,8 @@ export interface StartServer {
 export interface CaseContext {
   readonly kind: ServerKind;
   readonly contender: Contender;
+  /** For a case that starts and stops its own servers. */
+  readonly spec: ServerSpec;
   readonly sizes: Sizes;
   /** For files of the case; empty at first, removed afterwards. */
   readonly dir: string;
@@ -84,6 +86,8 @@ export interface BenchCase {
   readonly isOptIn?: boolean;
   /** All its connections use mutual TLS, whatever the options say. */
   readonly needsMutualTls?: boolean;
+  /** It mounts devices with latency (bench/disks). */
+  readonly needsDevices?: boolean;
   /** Added to the time limit of a round, where the options decide how long the case runs. */
   readonly extraTimeMs?: number;
   /** Rejects if the server responded incorrectly or not at all. The round then has no figures. */

@@ -3,6 +3,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { BenchCase } from './case.ts';
 import { allCases, clusterCases } from './cases/all.ts';
+import { missingForDevices, restartWithOwnMounts } from './disks/device.ts';
 import { h2loadVersion } from './load/h2load.ts';
 import { describeMachine } from './machine.ts';
 import { longestStandstillMs } from './standstill.ts';
@@ -55,12 +56,25 @@ function tlsModeOf({ needsMutualTls }: BenchCase): TlsMode {
   return options.tls ? 'server' : 'off';
 }
 
+/** Prepares for the cases that need devices, or omits them. Call it first, because it may restart the program. */
+function withDevices(cases: readonly BenchCase[]): readonly BenchCase[] {
+  const needing = cases.filter(({ needsDevices }) => needsDevices === true);
+  if (needing.length === 0) return cases;
+  const missing = missingForDevices();
+  if (missing === undefined) {
+    restartWithOwnMounts();
+    return cases;
+  }
+  for (const { name } of needing) console.error(`SKIPPED ${name}: it needs ${missing}`);
+  return cases.filter((one) => !needing.includes(one));
+}
+
 async function main(): Promise<number> {
   const sizes = { ...SIZES[options.size], ...options.overrides };
   const rounds = options.rounds ?? sizes.rounds;
   const { members, kubernetes } = options;
   const available = members === 1 ? allCases(sizes, kubernetes) : clusterCases(sizes, members, kubernetes);
-  const cases = chooseCases(available, options.only).map((one) => underOptions(one, options));
+  const cases = withDevices(chooseCases(available, options.only).map((one) => underOptions(one, options)));
   const checkout = resolve(options.checkout ?? ROOT);
   // Avoid the system's temporary directory, which may be in memory, where a sync is free.
   const workDir = join(resolve(options.dir ?? join(ROOT, '.cache', 'bench')), `run-${process.pid}`);

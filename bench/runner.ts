@@ -71,6 +71,7 @@ async function runStep(deps: RunnerDeps, one: BenchCase, spec: ServerSpec): Prom
   const context: CaseContext = {
     kind: spec.kind,
     contender: spec.contender,
+    spec,
     sizes: deps.sizes,
     dir,
     dataDir,

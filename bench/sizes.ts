@@ -31,6 +31,7 @@ export interface Sizes {
   readonly bulkValues: number;
   readonly kubernetes: KubernetesSizes;
   readonly production: ProductionSizes;
+  readonly disks: DiskSizes;
   /** A case that takes longer has failed. */
   readonly stepTimeoutMs: number;
 }
@@ -84,6 +85,18 @@ export interface ProductionSizes extends Pick<KubernetesSizes, 'durationMs' | 'w
   readonly recoveryMsMax: number;
 }
 
+/** The cases `disks` and `api-server`. */
+export interface DiskSizes {
+  /** The size of the pods' values. */
+  readonly megabytes: number;
+  /** Writes before the first measurement, so that V8 compiles their path. */
+  readonly warmupWrites: number;
+  /** The time of a measurement on one kind of disk. A compaction and the API server get twice as long. */
+  readonly seconds: number;
+  /** The versions that the compaction removes. */
+  readonly compacted: number;
+}
+
 export type SizeName = 'smoke' | 'medium' | 'full';
 
 const MEDIUM: Sizes = {
@@ -130,6 +143,7 @@ const MEDIUM: Sizes = {
     normalForMs: 2000,
     recoveryMsMax: 15_000,
   },
+  disks: { megabytes: 200, warmupWrites: 3000, seconds: 5, compacted: 18_000 },
   stepTimeoutMs: 300_000,
 };
 
@@ -180,6 +194,7 @@ export const SIZES: Readonly<Record<SizeName, Sizes>> = {
       normalForMs: 50,
       recoveryMsMax: 500,
     },
+    disks: { megabytes: 2, warmupWrites: 30, seconds: 0.2, compacted: 60 },
     stepTimeoutMs: 180_000,
   },
   medium: MEDIUM,

@@ -1,6 +1,8 @@
 import type { BenchCase } from '../case.ts';
+import { RIG_MEMBERS } from '../disks/rig.ts';
 import type { KubernetesOptions } from '../kubernetes/settings.ts';
 import type { Sizes } from '../sizes.ts';
+import { apiServerCase } from './api-server.ts';
 import { backupCase } from './backup.ts';
 import { bulkLoadCase } from './bulk-load.ts';
 import { capacityCase } from './capacity.ts';
@@ -9,6 +11,7 @@ import { leaderKillCase, leaderStopCase } from './cluster-leader.ts';
 import { clusterUnaryCases } from './cluster-unary.ts';
 import { concurrentListCases } from './concurrent-lists.ts';
 import { databaseSizeCase } from './database-size.ts';
+import { disksCase } from './disks.ts';
 import { joinCase } from './join.ts';
 import { kubernetesCase } from './kubernetes.ts';
 import { kubernetesTxnCases } from './kubernetes-txn.ts';
@@ -71,5 +74,6 @@ export function clusterCases(sizes: Sizes, members: number, options: KubernetesO
     leaderKillCase,
     leaderStopCase,
     ...clusterFaultCases,
+    ...(members === RIG_MEMBERS ? [disksCase, apiServerCase] : []),
   ];
 }

@@ -42,12 +42,25 @@ export function missingForDevices(): string | undefined {
   return undefined;
 }
 
+/**
+ * Executes this program again in a new mount namespace, unless it has one. A namespace that another program creates
+ * would otherwise copy the devices' mounts, and keep their page cache across a remount.
+ */
+export function restartWithOwnMounts(): void {
+  if (process.env['BENCH_OWN_MOUNTS'] !== undefined) return;
+  process.execve?.('/usr/bin/env', ['env', 'BENCH_OWN_MOUNTS=1', 'unshare', '--mount', ...process.argv], process.env);
+}
+
 /** Compiles a C program of this folder into `dir`, and returns its path. */
 export function compile(name: 'slow-device' | 'lock-files', dir: string): string {
   const program = join(dir, name);
   const fuse = run('pkg-config', '--cflags', '--libs', 'fuse3').split(/\s+/);
   run('cc', '-O2', '-o', program, join(import.meta.dirname, `${name}.c`), ...fuse);
   return program;
+}
+
+export function syncFileSystem(dir: string): void {
+  run('sync', '--file-system', dir);
 }
 
 export class Device {
@@ -99,7 +112,7 @@ export class Device {
   }
 
   sync(): void {
-    run('sync', '--file-system', this.dir);
+    syncFileSystem(this.dir);
   }
 
   /** Empties the page cache of this file system, as a reboot does. No file may be open. */

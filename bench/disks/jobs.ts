@@ -21,7 +21,7 @@ const VERSIONS_PER_MEGABYTE = 36;
 const WARM_UP_WRITES_PER_MEGABYTE = 6;
 const PAGE_KEYS = 10_000;
 const COMPACTIONS = 10;
-const COMPACTED = 'finished scheduled compaction';
+export const COMPACTED = 'finished scheduled compaction';
 
 export interface Job {
   readonly goal: Goal;
@@ -199,7 +199,7 @@ async function dropHistory(rig: Rig): Promise<void> {
   await finished();
 }
 
-function compact(member: Member, physical: boolean): Promise<void> {
+export function compact(member: Member, physical: boolean): Promise<void> {
   return withClient(member, async (client) => client.compact({ revision: await client.revision(), physical }));
 }
 

@@ -6,7 +6,7 @@ import { CertificateFolder } from '../../test/support/certificates.ts';
 import { tlsSwitch } from '../servers/secure.ts';
 import type { ServerSpec } from '../servers/server.ts';
 import { baselineSpec, etcdSpec, quorateSpec } from '../servers/specs.ts';
-import { missingForDevices } from './device.ts';
+import { missingForDevices, restartWithOwnMounts } from './device.ts';
 import { type Job, JOBS } from './jobs.ts';
 import { parseOptions } from './options.ts';
 import { PROFILES } from './profiles.ts';
@@ -22,11 +22,7 @@ if (missing !== undefined) {
   console.log(`skipped: the benchmark of disks needs ${missing}`);
   process.exit(0);
 }
-// A mount namespace that another program creates would copy the mounts, and keep their page cache across a remount.
-if (process.env['BENCH_OWN_MOUNTS'] === undefined) {
-  const command = ['env', 'BENCH_OWN_MOUNTS=1', 'unshare', '--mount', ...process.argv];
-  process.execve?.('/usr/bin/env', command, process.env);
-}
+restartWithOwnMounts();
 
 const workDir = join(import.meta.dirname, '../../.cache/bench', `disks-${process.pid}`);
 const certificates = new CertificateFolder();

@@ -11,13 +11,13 @@ import { filesBelow } from '../servers/proc.ts';
 import { type MemberPlace, newPlace, Server, type ServerSpec } from '../servers/server.ts';
 import { compile, Device } from './device.ts';
 import { INSTANT, type Profile } from './profiles.ts';
-import { POD_BYTES, Traffic, Workload } from './traffic.ts';
+import { podsIn, Traffic, Workload } from './traffic.ts';
 import type { Figures } from './verdicts.ts';
 
 /** No scheduled scrub may fall into another job's measurement. */
 const FLAGS = { quorate: ['--scrub-interval=0'], etcd: [] };
 const QUOTA_FLAG = '--quota-backend-bytes=8589934592';
-const MEMBERS = 3;
+export const RIG_MEMBERS = 3;
 const POLL_MS = 100;
 const JOB_MS_MAX = 600_000;
 
@@ -44,6 +44,26 @@ export async function until(what: string, isMet: () => boolean | Promise<boolean
     if (performance.now() > endMs) throw new Error(`timed out waiting for ${what}`);
 }
 
+/** Runs `use` on a filled cluster, and frees its devices also if the process exits meanwhile. */
+export async function withRig<T>(
+  spec: ServerSpec,
+  dir: string,
+  settings: RigSettings,
+  use: (rig: Rig) => Promise<T>,
+): Promise<T> {
+  const rig = new Rig(spec, dir, settings);
+  const close = (): void => rig.closeDevices();
+  // Before the listener that removes `dir`.
+  process.prependListener('exit', close);
+  try {
+    await rig.fill();
+    return await use(rig);
+  } finally {
+    await rig.stop();
+    process.off('exit', close);
+  }
+}
+
 export class Rig extends Cluster<Member> {
   readonly dir: string;
   readonly settings: RigSettings;
@@ -59,7 +79,7 @@ export class Rig extends Cluster<Member> {
     this.#spec = spec;
     this.dir = dir;
     this.settings = settings;
-    this.pods = Math.ceil((settings.megabytes * 1e6) / POD_BYTES);
+    this.pods = podsIn(settings.megabytes);
     this.workload = new Workload(this.pods);
     this.#deviceProgram = compile('slow-device', dir);
     this.#lockProgram = compile('lock-files', dir);
@@ -71,7 +91,7 @@ export class Rig extends Cluster<Member> {
 
   async fill(): Promise<void> {
     const places: MemberPlace[] = [];
-    for (let i = 1; i <= MEMBERS; i++) places.push(await this.newPlace(`member${i}`));
+    for (let i = 1; i <= RIG_MEMBERS; i++) places.push(await this.newPlace(`member${i}`));
     const initialCluster = places.map((place) => place.initialCluster).join(',');
     const members = places.map((place) => this.add({ ...place, initialCluster }));
     await Promise.all(members.map((member) => this.start(member)));
@@ -169,15 +189,7 @@ export class Rig extends Cluster<Member> {
       const repetitions = await Promise.race([job(traffic), timeout]).finally(() => end.abort());
       const seconds = (performance.now() - startMs) / 1000 / (repetitions ?? 1);
       await sending;
-      const { writes, reads, errors } = traffic;
-      return {
-        seconds,
-        writeMs: { p50: writes.percentileMs(50), p99: writes.percentileMs(99) },
-        readMs: { p50: reads.percentileMs(50), p99: reads.percentileMs(99) },
-        requests: requests(),
-        errors,
-        elections: (await this.#term()) - termBefore,
-      };
+      return { ...traffic.figures, seconds, requests: requests(), elections: (await this.#term()) - termBefore };
     });
   }
 

@@ -6,6 +6,7 @@ import { Client, PATH } from '../load/client.ts';
 import { Latencies } from '../load/latencies.ts';
 import { preload, sendUntilAdmitted } from '../load/preload.ts';
 import { KeySpace, seededRandom, shuffled, valueOf } from '../load/workload.ts';
+import type { ClientFigures, Percentiles } from './verdicts.ts';
 
 const POD_PREFIX = '/registry/pods/default/web-';
 const podName = (number: number): string => String(number).padStart(10, '0');
@@ -16,10 +17,16 @@ const LEASES = new KeySpace('/registry/leases/kube-node-lease/');
 const LEASE_BYTES = 500;
 const NODES = 500;
 export const MEAN_WRITE_BYTES = POD_SHARE * POD_BYTES + (1 - POD_SHARE) * LEASE_BYTES;
-const READS_PER_SECOND = 15;
+const READS_PER_WRITE = 0.5;
+/** Only the writes reach a rate near the capacity. */
+const READS_PER_SECOND_MAX = 30;
 /** The time that Kubernetes' leader election gives a renewal. */
 const DEADLINE_MS = 5000;
 const BURST_WRITERS = 64;
+
+export function podsIn(megabytes: number): number {
+  return Math.ceil((megabytes * 1e6) / POD_BYTES);
+}
 
 export class Workload {
   readonly random = seededRandom(1);
@@ -57,17 +64,37 @@ export class Workload {
   }
 }
 
+/** Calls `send` as a Poisson process, until `signal` is aborted. */
+export async function atRandomTimes(
+  perSecond: number,
+  random: () => number,
+  signal: AbortSignal,
+  send: () => void,
+): Promise<void> {
+  for (let dueMs = performance.now(); !signal.aborted;) {
+    send();
+    dueMs -= (1000 * Math.log(1 - random())) / perSecond;
+    const waitMs = dueMs - performance.now();
+    if (waitMs > 0) await sleep(waitMs);
+  }
+}
+
 /** An open loop: requests go to random members at random times. A failed request also counts in the latencies. */
 export class Traffic {
-  readonly writes = new Latencies();
-  readonly reads = new Latencies();
-  readonly errors: string[] = [];
+  readonly #writes = new Latencies();
+  readonly #reads = new Latencies();
+  readonly #errors: string[] = [];
   readonly #workload: Workload;
   readonly #clients: Client[] = [];
   readonly #pending = new Set<Promise<unknown>>();
 
   constructor(workload: Workload) {
     this.#workload = workload;
+  }
+
+  get figures(): ClientFigures {
+    const of = (all: Latencies): Percentiles => ({ p50: all.percentileMs(50), p99: all.percentileMs(99) });
+    return { writeMs: of(this.#writes), readMs: of(this.#reads), errors: this.#errors };
   }
 
   async addMember(port: number): Promise<void> {
@@ -77,17 +104,12 @@ export class Traffic {
   /** Resolves once `signal` is aborted and every request has ended. */
   async run(writesPerSecond: number, signal: AbortSignal): Promise<void> {
     const workload = this.#workload;
-    const arrive = async (perSecond: number, send: () => void): Promise<void> => {
-      for (let dueMs = performance.now(); !signal.aborted;) {
-        send();
-        dueMs -= (1000 * Math.log(1 - workload.random())) / perSecond;
-        const waitMs = dueMs - performance.now();
-        if (waitMs > 0) await sleep(waitMs);
-      }
-    };
+    const write = (): void => this.#send(this.#writes, (client) => client.put(workload.write()));
+    const read = (): void => this.#send(this.#reads, (client) => client.range({ key: workload.podKey() }));
+    const readsPerSecond = Math.min(READS_PER_SECOND_MAX, READS_PER_WRITE * writesPerSecond);
     await Promise.all([
-      arrive(writesPerSecond, () => this.#send(this.writes, (client) => client.put(workload.write()))),
-      arrive(READS_PER_SECOND, () => this.#send(this.reads, (client) => client.range({ key: workload.podKey() }))),
+      atRandomTimes(writesPerSecond, workload.random, signal, write),
+      atRandomTimes(readsPerSecond, workload.random, signal, read),
     ]);
     await Promise.all(this.#pending);
     for (const client of this.#clients) client.close();
@@ -97,7 +119,7 @@ export class Traffic {
     const client = this.#clients[Math.floor(this.#workload.random() * this.#clients.length)] as Client;
     const startMs = performance.now();
     const request = call(client)
-      .catch((error: unknown) => this.errors.push(messageOf(error)))
+      .catch((error: unknown) => this.#errors.push(messageOf(error)))
       .finally(() => {
         latencies.recordMs(performance.now() - startMs);
         this.#pending.delete(request);

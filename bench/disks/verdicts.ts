@@ -24,13 +24,16 @@ export interface Growth {
   readonly share: number;
 }
 
-export interface Figures {
-  readonly seconds: number;
+export interface ClientFigures {
   readonly writeMs: Percentiles;
   readonly readMs: Percentiles;
-  readonly requests: Requests;
   /** One for each failed request. */
   readonly errors: readonly string[];
+}
+
+export interface Figures extends ClientFigures {
+  readonly seconds: number;
+  readonly requests: Requests;
   readonly elections: number;
   readonly growth?: Growth;
 }

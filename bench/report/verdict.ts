@@ -44,6 +44,6 @@ export function failuresOf(row: Row, rows: readonly Row[], server: Contender): s
   const failed = `${server} failed${row[server]?.values.length === 1 ? '' : ' up to'}`;
   const percent = worst('share of failed writes');
   if (percent >= 1) return `${failed} ${Math.round(percent)}% of its writes`;
-  const operation = ['writes', 'LISTs', 'compactions'].find((name) => worst(`failed ${name}`) > 0);
+  const operation = ['writes', 'requests', 'LISTs', 'compactions'].find((name) => worst(`failed ${name}`) > 0);
   return operation && `${failed} ${worst(`failed ${operation}`)} of its ${operation}`;
 }

@@ -27,6 +27,7 @@ export function tlsSwitch(
       ...(isMutual ? ['--client-cert-auth', `--trusted-ca-file=${authority.caFile}`] : []),
       ...authority.peerFlags(server),
     ];
-    return specs.map((spec) => ({ ...spec, flags, hasSecurePeers: true }));
+    const clientFiles = { caFile: authority.caFile, certFile: client.certFile, keyFile: client.keyFile };
+    return specs.map((spec) => ({ ...spec, flags, hasSecurePeers: true, ...(isMutual && { clientFiles }) }));
   };
 }

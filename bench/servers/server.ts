@@ -23,6 +23,8 @@ export interface ServerSpec {
   readonly flags?: readonly string[];
   /** Whether those flags enable TLS between members. */
   readonly hasSecurePeers?: boolean;
+  /** For a client in another process, if those flags demand a certificate. */
+  readonly clientFiles?: { readonly caFile: string; readonly certFile: string; readonly keyFile: string };
   readonly env: Readonly<Record<string, string>>;
   /** The command with the offline subcommands: quorate or etcdutl. */
   readonly tool?: readonly string[];

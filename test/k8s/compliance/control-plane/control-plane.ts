@@ -9,6 +9,7 @@ import type { Access } from '../kubeconfig.ts';
 import type { Binaries } from './binaries.ts';
 import { Component } from './component.ts';
 import { KubeletSimulator } from './kubelet-simulator.ts';
+import { servingFlags, TOKEN } from './serving-flags.ts';
 import { Store } from './store.ts';
 
 export interface ControlPlaneOptions {
@@ -21,7 +22,6 @@ export interface ControlPlaneOptions {
   readonly overrides?: string;
 }
 
-const TOKEN = 'compliance';
 const NODES = ['node-1', 'node-2'];
 const START_TIMEOUT_MS = 300_000;
 /** Long timeouts, so that the controllers keep their leases on a busy machine. */
@@ -97,9 +97,7 @@ export class ControlPlane {
   }
 
   async #startApiServer(port: number, authority: Authority, options: ControlPlaneOptions): Promise<void> {
-    const serving = await authority.issue('apiserver', { hosts: ['127.0.0.1', 'localhost', '10.96.0.1'] });
     const storeClient = await authority.issue('apiserver-etcd-client', { usages: ['client'] });
-    const tokens = this.#folder.write('tokens.csv', `${TOKEN},admin,admin,system:masters\n`);
     this.#start('kube-apiserver', options.binaries.apiServer, [
       `--etcd-servers=${this.store.urls}`,
       ...(await this.#startOverrides(authority, options)),
@@ -108,18 +106,7 @@ export class ControlPlane {
       `--etcd-keyfile=${storeClient.keyFile}`,
       `--etcd-compaction-interval=${options.compactionSeconds}s`,
       `--event-ttl=${options.eventTtlSeconds}s`,
-      '--bind-address=127.0.0.1',
-      `--secure-port=${port}`,
-      `--tls-cert-file=${serving.certFile}`,
-      `--tls-private-key-file=${serving.keyFile}`,
-      `--token-auth-file=${tokens}`,
-      '--authorization-mode=RBAC',
-      '--service-cluster-ip-range=10.96.0.0/16',
-      '--service-account-issuer=https://kubernetes.default.svc',
-      `--service-account-key-file=${this.#accounts.certFile}`,
-      `--service-account-signing-key-file=${this.#accounts.keyFile}`,
-      '--allow-privileged',
-      '--profiling=false',
+      ...(await servingFlags(this.#folder, authority, this.#accounts, port)),
     ]);
     await until('kube-apiserver is ready, or has exited', () => this.#isReadyOrEnded(), START_TIMEOUT_MS);
     for (const name of this.ended) throw new Error(`${name} has exited:\n${this.logTail(name)}`);
