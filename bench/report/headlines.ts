@@ -1,8 +1,8 @@
-/** The README's figures: a table of medians, and a chart of the same rows. */
+/** The README's figures: a few facts, a table of medians, and a chart of the same rows. */
 import type { ServerKind } from '../servers/server.ts';
 import { medianCell, rounded, table } from './markdown.ts';
 import type { Results } from './results.ts';
-import type { Headlines } from './selection.ts';
+import type { Fact, Headlines } from './selection.ts';
 import { boldIfBetter, find, machinesOf, type Measured, SERVERS, versionsOf, winnerOf } from './summary.ts';
 import { failuresOf } from './verdict.ts';
 
@@ -11,15 +11,7 @@ const ROUNDS_MIN = 5;
 const RATIO_DRIFT_MAX = 1.3;
 const COLOUR = { quorate: '#2a9d8f', etcd: '#9aa5b1', text: '#1f2328', note: '#59636e' } as const;
 /** In pixels. */
-const LAYOUT = {
-  width: 720,
-  margin: 16,
-  rowHeight: 70,
-  labelHeight: 20,
-  barsX: 240,
-  barWidth: 270,
-  barHeight: 16,
-} as const;
+const LAYOUT = { margin: 16, columns: 2, columnWidth: 370, rowHeight: 66, barWidth: 200, barHeight: 16 } as const;
 
 export function headlineRows(runs: readonly Results[], { rows, etcdAhead }: Headlines): Measured[] {
   const loss = etcdAhead.map((selection) => find(runs, selection)).find((one) => winnerOf(one) === 'etcd');
@@ -42,9 +34,22 @@ export function requireConfirmed({ selection, row }: Measured): void {
   }
 }
 
-/** Followed by a paragraph that names its sources. */
+/** A list item for each fact. A fact must be a headline that quorate wins. */
+export function factList(shown: readonly Measured[], facts: readonly Fact[]): string {
+  const items = facts.map(({ figure, sentence }) => {
+    const measured = shown.find(({ selection }) => selection.case === figure.case && selection.name === figure.name);
+    if (measured === undefined || winnerOf(measured) !== 'quorate')
+      throw new Error(`"${figure.label}" is no headline that quorate wins: remove it from the README's facts`);
+    const { row } = measured;
+    return `- ${sentence(medianCell(row.quorate, row, rounded), medianCell(row.etcd, row, rounded))}`;
+  });
+  return items.join('\n');
+}
+
+/** The figures of a group share a row. A paragraph that names the sources follows. */
 export function headlineTable(shown: readonly Measured[]): string {
-  const body = shown.map((measured) => [measured.selection.label, ...SERVERS.map((server) => cell(measured, server))]);
+  const groups = Map.groupBy(shown, ({ selection }) => selection.group ?? selection.label);
+  const body = [...groups].map(([label, all]) => [label, ...SERVERS.map((server) => cell(all, server))]);
   const runs = shown.map(({ run }) => run);
   return [
     ...table(['Median'], SERVERS, body),
@@ -53,42 +58,45 @@ export function headlineTable(shown: readonly Measured[]): string {
   ].join('\n');
 }
 
-/** An SVG document with a pair of bars per row. Each row has its own scale, which starts at 0. */
+/** An SVG document with a pair of bars per figure. Each pair has its own scale, which starts at 0. */
 export function headlineChart(shown: readonly Measured[]): string {
-  const { width, margin, rowHeight, labelHeight, barsX, barWidth, barHeight } = LAYOUT;
-  const text = (x: number, y: number, fill: string, content: string): string =>
-    `<text x="${x}" y="${y}" fill="${fill}">${content.replaceAll('&', '&amp;').replaceAll('<', '&lt;')}</text>`;
-  const shapes = shown.flatMap((measured, i) => {
-    const { row } = measured;
-    const top = margin + i * rowHeight;
-    const largest = Math.max(...SERVERS.map((server) => row[server]?.median ?? 0));
-    const bars = SERVERS.flatMap((server, n) => {
-      const length = largest === 0 ? 0 : Math.round((barWidth * (row[server]?.median ?? 0)) / largest);
-      const y = top + labelHeight + n * (barHeight + 2);
-      return [
-        `<rect x="${barsX}" y="${y}" width="${length}" height="${barHeight}" fill="${COLOUR[server]}"/>`,
-        text(barsX + length + 6, y + 13, COLOUR.text, `${server} ${medianCell(row[server], row, rounded)}`),
-      ];
-    });
-    const note = `${row.better === 'more' ? 'more' : 'less'} is better${winnerOf(measured) === undefined ? '; no clear winner' : ''}`;
-    return [
-      text(margin, top + 13, COLOUR.text, measured.selection.label),
-      text(margin, top + labelHeight + 13, COLOUR.note, note),
-      ...bars,
-    ];
-  });
-  const height = margin + shown.length * rowHeight;
+  const { margin, columns, columnWidth, rowHeight } = LAYOUT;
+  const top = margin + 26;
+  const [width, height] = [margin + columns * columnWidth, top + Math.ceil(shown.length / columns) * rowHeight];
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" font-family="sans-serif" font-size="13">`,
     `<rect width="${width}" height="${height}" rx="6" fill="#ffffff"/>`,
-    ...shapes,
+    text(margin, margin, 'Shorter is better, unless a title says otherwise. Bold marks a clear winner.', COLOUR.note),
+    ...shown.flatMap((measured, i) =>
+      barPair(measured, margin + (i % columns) * columnWidth, top + Math.floor(i / columns) * rowHeight),
+    ),
     '</svg>\n',
   ].join('\n');
 }
 
-function cell(measured: Measured, server: ServerKind): string {
-  const { run, row } = measured;
-  const median = boldIfBetter(medianCell(row[server], row, rounded), measured, server);
-  const failures = failuresOf(row, run.rows, server);
-  return failures === undefined ? median : `${median}; ${failures}`;
+function barPair(measured: Measured, x: number, top: number): string[] {
+  const { barWidth, barHeight } = LAYOUT;
+  const { row, selection } = measured;
+  const largest = Math.max(...SERVERS.map((server) => row[server]?.median ?? 0));
+  const bars = SERVERS.flatMap((server, n) => {
+    const length = largest === 0 ? 0 : Math.round((barWidth * (row[server]?.median ?? 0)) / largest);
+    const y = top + 20 + n * (barHeight + 2);
+    const figure = `${server} ${medianCell(row[server], row, rounded)}`;
+    return [
+      `<rect x="${x}" y="${y}" width="${length}" height="${barHeight}" fill="${COLOUR[server]}"/>`,
+      text(x + length + 6, y, figure, COLOUR.text, winnerOf(measured) === server),
+    ];
+  });
+  return [text(x, top, selection.label + (row.better === 'more' ? ' (more is better)' : ''), COLOUR.text), ...bars];
+}
+
+function text(x: number, top: number, content: string, fill: string, isBold = false): string {
+  const escaped = content.replaceAll('&', '&amp;').replaceAll('<', '&lt;');
+  return `<text x="${x}" y="${top + 13}" fill="${fill}"${isBold ? ' font-weight="bold"' : ''}>${escaped}</text>`;
+}
+
+function cell(all: readonly Measured[], server: ServerKind): string {
+  const medians = all.map((one) => boldIfBetter(medianCell(one.row[server], one.row, rounded), one, server));
+  const failures = new Set(all.flatMap(({ run, row }) => failuresOf(row, run.rows, server) ?? []));
+  return [medians.join(' / '), ...failures].join('; ');
 }

@@ -5,18 +5,14 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
-import { headlineChart, headlineRows, headlineTable, requireConfirmed } from './headlines.ts';
+import { factList, headlineChart, headlineRows, headlineTable, requireConfirmed } from './headlines.ts';
 import type { Results, Row } from './results.ts';
-import { HEADLINES, SUMMARY } from './selection.ts';
+import { FACTS, HEADLINES, SUMMARY } from './selection.ts';
 import { machinesOf, summaryTables, versionsOf } from './summary.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
 const FILE = join(ROOT, 'bench', 'published.json');
 const CHART = 'docs/benchmarks.svg';
-
-/** These comments delimit the generated block of a page. */
-const BEGIN = '<!-- figures:begin -->';
-const END = '<!-- figures:end -->';
 
 export function readPublished(): readonly Results[] {
   return JSON.parse(readFileSync(FILE, 'utf8')) as Results[];
@@ -106,18 +102,23 @@ export async function pages(
   for (const headline of headlines) requireConfirmed(headline);
   const [readme, manual] = [join(ROOT, 'README.md'), join(ROOT, 'docs', 'benchmarks.md')];
   const image = `![The figures of the table below, as bars](${CHART})`;
+  const figures = `${image}\n\n${headlineTable(headlines)}`;
   return [
-    { path: readme, text: await withFigures(readme, `${image}\n\n${headlineTable(headlines)}`) },
-    { path: manual, text: await withFigures(manual, summaryTables(runs, SUMMARY)) },
+    { path: readme, text: await withBlocks(readme, { facts: factList(headlines, FACTS), figures }) },
+    { path: manual, text: await withBlocks(manual, { figures: summaryTables(runs, SUMMARY) }) },
     { path: join(ROOT, CHART), text: headlineChart(headlines) },
   ];
 }
 
-/** Formats the block with Prettier, so that formatting the page later does not change it. */
-async function withFigures(path: string, figures: string): Promise<string> {
-  const text = readFileSync(path, 'utf8');
-  const [begin, end] = [text.indexOf(BEGIN), text.indexOf(END)];
-  if (begin < 0 || end < begin) throw new Error(`${path} has no generated block: add ${BEGIN} and ${END}`);
-  const laidOut = await format(figures, { ...(await resolveConfig(path)), parser: 'markdown' });
-  return `${text.slice(0, begin + BEGIN.length)}\n\n${laidOut}\n${text.slice(end)}`;
+/** Replaces the text between each name's comments. Prettier formats it, so that formatting the page changes nothing. */
+async function withBlocks(path: string, blocks: Readonly<Record<string, string>>): Promise<string> {
+  let text = readFileSync(path, 'utf8');
+  for (const [name, content] of Object.entries(blocks)) {
+    const [opening, closing] = [`<!-- ${name}:begin -->`, `<!-- ${name}:end -->`];
+    const [begin, end] = [text.indexOf(opening), text.indexOf(closing)];
+    if (begin < 0 || end < begin) throw new Error(`${path} lacks a generated block: add ${opening} and ${closing}`);
+    const laidOut = await format(content, { ...(await resolveConfig(path)), parser: 'markdown' });
+    text = `${text.slice(0, begin + opening.length)}\n\n${laidOut}\n${text.slice(end)}`;
+  }
+  return text;
 }

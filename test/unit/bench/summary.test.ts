@@ -1,7 +1,13 @@
 import { expect, test } from 'vitest';
 import { cost, inPhase } from '../../../bench/case.ts';
 import { commandOf } from '../../../bench/options.ts';
-import { headlineChart, headlineRows, headlineTable, requireConfirmed } from '../../../bench/report/headlines.ts';
+import {
+  factList,
+  headlineChart,
+  headlineRows,
+  headlineTable,
+  requireConfirmed,
+} from '../../../bench/report/headlines.ts';
 import { readPublished, withRun } from '../../../bench/report/published.ts';
 import { type Results, type Row, rowsOf } from '../../../bench/report/results.ts';
 import { HEADLINES, SUMMARY } from '../../../bench/report/selection.ts';
@@ -102,14 +108,37 @@ test('the headlines end with a row in which etcd is ahead, and their chart has t
   const loss = { ...PUT, label: 'puts <TLS>', isTls: true };
   const rows = headlineRows(RUNS, { rows: [PUT], etcdAhead: [RANGE, loss] });
   expect(headlineTable(rows)).toContain('| puts | **3,000/s** | 1,000/s |\n| puts <TLS> | 100/s | **200/s** |\n\n');
-  expect(headlineChart(rows)).toMatch(/>puts &lt;TLS><.*width="135".*>quorate 100\/s<.*width="270".*>etcd 200\/s</s);
+  expect(headlineChart(rows)).toMatch(
+    />puts &lt;TLS> \(more is better\)<.*width="100".*#1f2328">quorate 100\/s<.*width="200".*"bold">etcd 200\/s</s,
+  );
   expect(() => headlineRows(RUNS, { rows: [PUT], etcdAhead: [RANGE] })).toThrow('a row in which etcd is ahead');
 });
 
-test("the README's table has at most six rows, led by the shape of production", () => {
+test('the headlines of a group share a row, and each has its own winner', () => {
+  const runs = [run('CPU A', 'aaa', false, [row('put', 300, 100), row('range', 100, 200)])];
+  const shown = [PUT, RANGE].map((selection) => find(runs, { ...selection, group: 'puts / ranges' }));
+  expect(headlineTable(shown)).toContain('| puts / ranges | **300/s** / 100/s | 100/s / **200/s** |\n\n');
+});
+
+test('a fact must be a headline that quorate wins', () => {
+  const runs = [run('CPU A', 'aaa', false, [row('put', 300, 100), row('range', 100, 105)])];
+  const shown = [PUT, RANGE].map((selection) => find(runs, selection));
+  const fact = (figure: typeof PUT) => [
+    { figure, sentence: (ours: string, theirs: string) => `${ours}, not ${theirs}` },
+  ];
+  expect(factList(shown, fact(PUT))).toBe('- 300/s, not 100/s');
+  expect(() => factList(shown, fact(RANGE))).toThrow('"ranges" is no headline that quorate wins');
+  expect(() => factList(shown.slice(1), fact(PUT))).toThrow('"puts" is no headline');
+});
+
+test("the README's table has at most ten rows, and begins with the fast local disk", () => {
   const rows = headlineRows(readPublished(), HEADLINES);
-  expect(rows[0]?.row.case).toBe('production-3-members');
-  expect(rows.length).toBeLessThanOrEqual(6);
+  expect(rows[0]?.row.name).toBe('local: write p50');
+  expect(new Set(rows.map(({ selection }) => selection.group ?? selection.label)).size).toBeLessThanOrEqual(10);
+});
+
+test('all published figures are from one release', () => {
+  expect(new Set(readPublished().map(({ versions }) => versions.quorate)).size).toBe(1);
 });
 
 const REDUCED = { ...row('put', 400, 200), conditions: '100 pods' };
