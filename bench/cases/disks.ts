@@ -8,7 +8,6 @@ import { type Rig, withRig } from '../disks/rig.ts';
 import { podsIn, Traffic, Workload } from '../disks/traffic.ts';
 import type { ClientFigures } from '../disks/verdicts.ts';
 import type { DiskSizes } from '../sizes.ts';
-import { withClient } from './clients.ts';
 
 const WRITES_PER_SECOND = 60;
 
@@ -32,13 +31,12 @@ export const disksCase: BenchCase = {
 async function onLocalDisk(context: CaseContext): Promise<Measurement[]> {
   const { megabytes, warmupWrites, seconds } = context.sizes.disks;
   const [cluster, workload] = [await context.startCluster(), new Workload(podsIn(megabytes))];
-  const members = cluster.running;
+  const ports = cluster.running.map(({ port }) => port);
   await workload.fill((await cluster.leader()).port);
-  const isWarm = (writes: number): boolean => writes >= warmupWrites / members.length;
-  await Promise.all(members.map(({ port }) => withClient(port, (client) => workload.burst(client, isWarm))));
+  await workload.burstThrough(ports, warmupWrites);
   syncFileSystem(context.dir);
   const traffic = new Traffic(workload);
-  for (const { port } of members) await traffic.addMember(port);
+  for (const port of ports) await traffic.addMember(port);
   const [startMs, cpuBefore] = [performance.now(), await cluster.cpuSeconds()];
   await traffic.run(WRITES_PER_SECOND, AbortSignal.timeout(1000 * seconds));
   const cores = (1000 * ((await cluster.cpuSeconds()) - cpuBefore)) / (performance.now() - startMs);

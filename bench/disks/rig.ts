@@ -146,10 +146,9 @@ export class Rig extends Cluster<Member> {
   }
 
   /** Writes as fast as possible, through all members. */
-  async write(count: number): Promise<void> {
-    const { running, workload } = this;
-    const isOver = (writes: number): boolean => writes >= count / running.length;
-    await Promise.all(running.map((member) => withClient(member, (client) => workload.burst(client, isOver))));
+  write(count: number): Promise<void> {
+    const ports = this.running.map(({ place }) => place.port);
+    return this.workload.burstThrough(ports, count);
   }
 
   /** Runs `work` on slow devices. The running members' databases are in the page cache, and no page is dirty. */

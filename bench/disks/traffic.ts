@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '#core/base/thrown.ts';
 import { encodePutRequest, type PutRequestInit } from '#core/gen/rpc.ts';
+import { withClient } from '../cases/clients.ts';
 import { Client, PATH } from '../load/client.ts';
 import { Latencies } from '../load/latencies.ts';
 import { preload, sendUntilAdmitted } from '../load/preload.ts';
@@ -51,6 +52,12 @@ export class Workload {
   write(): PutRequestInit {
     if (this.random() < POD_SHARE) return { key: this.podKey(), value: this.#value };
     return { key: LEASES.key(Math.floor(this.random() * NODES)), value: this.#value.subarray(0, LEASE_BYTES) };
+  }
+
+  /** Makes `count` writes as fast as possible, with an equal share through each member. */
+  async burstThrough(ports: readonly number[], count: number): Promise<void> {
+    const isOver = (writes: number): boolean => writes >= count / ports.length;
+    await Promise.all(ports.map((port) => withClient(port, (client) => this.burst(client, isOver))));
   }
 
   /** Writes in a closed loop until `isOver`. Resolves with the number of writes. */
