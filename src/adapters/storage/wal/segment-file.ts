@@ -1,4 +1,5 @@
 import { assert } from '#core/base/assert.ts';
+import type { Clock } from '#core/ports/clock.ts';
 import type { File, IoDone } from '#core/ports/file-system.ts';
 import type { WriteProgress } from '#server/disk/write-progress.ts';
 import { isNoSpace } from '../disk-full.ts';
@@ -7,9 +8,13 @@ import type { WalOptions } from './wal-options.ts';
 /** How far ahead of the log's end the file is filled with zeros, and in what steps. */
 const ZERO_AHEAD_BYTES = 2 << 20;
 const ZERO_STEP_BYTES = 256 << 10;
-/** Above this mean size of a write, the zeros would nearly double the device's bytes to save a small part of each sync. */
-const FILL_WRITE_BYTES_MAX = 8 << 10;
-/** The mean covers about this many writes. */
+/** Up to this mean size of a write, the fill runs at any rate: the journal would cost as many bytes as the zeros. */
+const SMALL_WRITE_BYTES = 8 << 10;
+/** Up to this rate of the log, the zeros take little of a disk's throughput. */
+const FILL_BYTES_PER_MS_MAX = 4 << 10;
+/** A longer gap between writes counts as this one. That keeps the mean write within half a step, so the fill stays ahead. */
+const GAP_MS_MAX = ZERO_STEP_BYTES / 2 / FILL_BYTES_PER_MS_MAX;
+/** The means cover about this many writes. */
 const MEAN_WRITES = 64;
 const PAGE_BYTES = 4096;
 /** A larger write is split, so that a slow disk shows progress. A multiple of the sector size: a crash leaves whole sectors of zeros. */
@@ -23,12 +28,15 @@ const ZEROS = new Uint8Array(ZERO_STEP_BYTES);
  * system's journal. To avoid that, the file is filled with zeros ahead of the log's end in the background, so that a
  * sync writes only data. A write never runs concurrently with a fill of the same bytes.
  *
- * The fill pauses while writes are large. Recovery does not depend on it, because a hole reads as zeros too.
+ * The fill doubles the bytes written, so it pauses while large writes arrive at a high rate. Their size alone must not
+ * decide: a pause slows each sync, which makes the groups larger. Recovery does not depend on the fill, because a hole
+ * reads as zeros too.
  */
 export class SegmentFile {
   /** The file is filled up to this length. */
   limitBytes: number;
   readonly #file: File;
+  readonly #clock: Clock;
   readonly #fillAllowed: boolean;
   readonly #progress: WriteProgress | undefined;
   /** Where the next write goes; everything before it is on disk. */
@@ -44,10 +52,21 @@ export class SegmentFile {
   #writing = false;
   #hadLink = false;
   #writes = 0;
+  /** At most ZERO_STEP_BYTES, so that the fill resumes soon after huge writes. */
   #meanWriteBytes = 0;
+  /** The mean time from the end of one write to the end of the next. */
+  #meanGapMs = 0;
+  #lastWriteMs: number;
 
-  constructor(file: File, offset: number, limitBytes: number, options: Pick<WalOptions, 'fillAhead' | 'progress'>) {
+  constructor(
+    file: File,
+    offset: number,
+    limitBytes: number,
+    options: Pick<WalOptions, 'clock' | 'fillAhead' | 'progress'>,
+  ) {
     this.#file = file;
+    this.#clock = options.clock;
+    this.#lastWriteMs = options.clock.monotonicMs();
     this.#offset = offset;
     this.#zeroedTo = offset;
     this.limitBytes = limitBytes;
@@ -85,7 +104,7 @@ export class SegmentFile {
   /** Starts to fill the next step, unless enough is filled. */
   fillAhead(): void {
     if (!this.#fillAllowed || this.#fillFailed || this.#fillFrom !== undefined || this.#writing) return;
-    if (this.#meanWriteBytes > FILL_WRITE_BYTES_MAX) return;
+    if (this.#meanWriteBytes > Math.max(SMALL_WRITE_BYTES, this.#meanGapMs * FILL_BYTES_PER_MS_MAX)) return;
     const from = Math.max(this.#zeroedTo, Math.ceil(this.#offset / PAGE_BYTES) * PAGE_BYTES);
     const to = Math.min(from + ZERO_STEP_BYTES, this.limitBytes);
     if (from >= to || to > this.#offset + ZERO_AHEAD_BYTES) return;
@@ -110,13 +129,21 @@ export class SegmentFile {
       this.#writing = false;
       if (error === undefined) {
         this.#offset += bytes.length;
-        this.#meanWriteBytes += (bytes.length - this.#meanWriteBytes) / Math.min(++this.#writes, MEAN_WRITES);
+        this.#recordWrite(bytes.length);
         this.fillAhead();
       }
       done(error);
     };
     if (this.#fillError !== undefined) ended(this.#fillError);
     else this.#writeChunks(bytes, this.#offset, ended);
+  }
+
+  #recordWrite(bytes: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    const writes = Math.min(++this.#writes, MEAN_WRITES);
+    this.#meanWriteBytes = Math.min(this.#meanWriteBytes + (bytes - this.#meanWriteBytes) / writes, ZERO_STEP_BYTES);
+    this.#meanGapMs += (Math.min(nowMs - this.#lastWriteMs, GAP_MS_MAX) - this.#meanGapMs) / writes;
+    this.#lastWriteMs = nowMs;
   }
 
   #writeChunks(bytes: Uint8Array, position: number, done: IoDone): void {

@@ -17,7 +17,7 @@ test.for([
 ] as const)('the link counts %j prove a deletion: %s', ([counts, isProof]) => {
   const left: (number | undefined)[] = [...counts];
   const file: Pick<File, 'linksAsync'> = { linksAsync: (done) => done(left.shift()) };
-  const segment = new SegmentFile(file as File, 0, 0, {});
+  const segment = new SegmentFile(file as File, 0, 0, { clock: new NodeClock() });
   const verdicts: boolean[] = [];
   while (left.length > 0) segment.checkDeleted((isDeleted) => verdicts.push(isDeleted));
   expect(verdicts).toEqual([false, isProof]);

@@ -22,7 +22,7 @@ function open(offset = 0, fill = true): SegmentFile {
   const file = fs.open(PATH, 'create');
   file.truncate(LIMIT);
   file.write(new Uint8Array(offset).fill(1), 0);
-  return new SegmentFile(file, offset, LIMIT, { fillAhead: fill });
+  return new SegmentFile(file, offset, LIMIT, { clock: loop, fillAhead: fill });
 }
 
 function ones(length: number): Uint8Array {
