@@ -12,6 +12,7 @@ import { clusterUnaryCases } from './cluster-unary.ts';
 import { concurrentListCases } from './concurrent-lists.ts';
 import { databaseSizeCase } from './database-size.ts';
 import { disksCase } from './disks.ts';
+import { fioCase } from './fio.ts';
 import { joinCase } from './join.ts';
 import { kubernetesCase } from './kubernetes.ts';
 import { kubernetesTxnCases } from './kubernetes-txn.ts';
@@ -57,6 +58,7 @@ export function allCases(sizes: Sizes, options: KubernetesOptions = {}): readonl
     backupCase,
     joinCase,
     roundTripCase,
+    fioCase,
   ];
 }
 

@@ -69,12 +69,13 @@ async function onDevices(rig: Rig, { warmupWrites, seconds, compacted }: DiskSiz
   ];
 }
 
-function clientFigures({ writeMs, readMs, errors }: ClientFigures): Measurement[] {
+function clientFigures({ writeMs, readMs, errors, failedOrSlow }: ClientFigures): Measurement[] {
   return [
     { ...cost('write p50', writeMs.p50, 'ms'), headline: true },
     cost('write p99', writeMs.p99, 'ms'),
     cost('read p50', readMs.p50, 'ms'),
     cost('read p99', readMs.p99, 'ms'),
     cost('failed requests', errors.length, 'requests'),
+    cost('failed or over 1 s', failedOrSlow, 'requests'),
   ];
 }

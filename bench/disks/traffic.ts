@@ -23,6 +23,8 @@ const READS_PER_WRITE = 0.5;
 const READS_PER_SECOND_MAX = 30;
 /** The time that Kubernetes' leader election gives a renewal. */
 const DEADLINE_MS = 5000;
+/** Kubernetes' objective for the p99 of an API call on one object. */
+const SLOW_MS = 1000;
 const BURST_WRITERS = 64;
 
 export function podsIn(megabytes: number): number {
@@ -94,6 +96,7 @@ export class Traffic {
   readonly #workload: Workload;
   readonly #clients: Client[] = [];
   readonly #pending = new Set<Promise<unknown>>();
+  #slowSuccesses = 0;
 
   constructor(workload: Workload) {
     this.#workload = workload;
@@ -101,7 +104,8 @@ export class Traffic {
 
   get figures(): ClientFigures {
     const of = (all: Latencies): Percentiles => ({ p50: all.percentileMs(50), p99: all.percentileMs(99) });
-    return { writeMs: of(this.#writes), readMs: of(this.#reads), errors: this.#errors };
+    const failedOrSlow = this.#errors.length + this.#slowSuccesses;
+    return { writeMs: of(this.#writes), readMs: of(this.#reads), errors: this.#errors, failedOrSlow };
   }
 
   async addMember(port: number): Promise<void> {
@@ -126,6 +130,7 @@ export class Traffic {
     const client = this.#clients[Math.floor(this.#workload.random() * this.#clients.length)] as Client;
     const startMs = performance.now();
     const request = call(client)
+      .then(() => (this.#slowSuccesses += Number(performance.now() - startMs > SLOW_MS)))
       .catch((error: unknown) => this.#errors.push(messageOf(error)))
       .finally(() => {
         latencies.recordMs(performance.now() - startMs);

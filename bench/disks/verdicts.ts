@@ -29,6 +29,8 @@ export interface ClientFigures {
   readonly readMs: Percentiles;
   /** One for each failed request. */
   readonly errors: readonly string[];
+  /** The requests that failed or took over a second. */
+  readonly failedOrSlow: number;
 }
 
 export interface Figures extends ClientFigures {
