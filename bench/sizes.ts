@@ -41,7 +41,7 @@ export interface PauseSizes {
   readonly keys: number;
   /** The total number of versions of these keys, which HashKV scans. */
   readonly revisions: number;
-  /** Versions that the compaction removes. */
+  /** Versions that the compaction removes. As many writes precede the reboot. */
   readonly compacted: number;
   readonly baselineMs: number;
   /** The number of keys that one delete, or one lease revocation, removes. */
@@ -85,7 +85,7 @@ export interface ProductionSizes extends Pick<KubernetesSizes, 'durationMs' | 'w
   readonly recoveryMsMax: number;
 }
 
-/** The cases `disks` and `api-server`. */
+/** The cases `disks`, `reboot`, `api-server` and `fio`. */
 export interface DiskSizes {
   /** The size of the pods' values. */
   readonly megabytes: number;
@@ -93,7 +93,7 @@ export interface DiskSizes {
   readonly warmupWrites: number;
   /** The time of a measurement on one kind of disk. A compaction and the API server get twice as long. */
   readonly seconds: number;
-  /** The versions that the compaction removes. */
+  /** The versions that the compaction removes. As many writes precede the reboot. */
   readonly compacted: number;
 }
 

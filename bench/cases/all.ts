@@ -11,7 +11,7 @@ import { leaderKillCase, leaderStopCase } from './cluster-leader.ts';
 import { clusterUnaryCases } from './cluster-unary.ts';
 import { concurrentListCases } from './concurrent-lists.ts';
 import { databaseSizeCase } from './database-size.ts';
-import { disksCase } from './disks.ts';
+import { disksCase, rebootCase } from './disks.ts';
 import { fioCase } from './fio.ts';
 import { joinCase } from './join.ts';
 import { kubernetesCase } from './kubernetes.ts';
@@ -76,6 +76,6 @@ export function clusterCases(sizes: Sizes, members: number, options: KubernetesO
     leaderKillCase,
     leaderStopCase,
     ...clusterFaultCases,
-    ...(members === RIG_MEMBERS ? [disksCase, apiServerCase] : []),
+    ...(members === RIG_MEMBERS ? [disksCase, rebootCase, apiServerCase] : []),
   ];
 }

@@ -1,4 +1,4 @@
-/** A small cluster's load on each kind of disk. On the slowest kind, a compaction and a reboot follow. */
+/** A small cluster's load on each kind of disk, and during a compaction and a reboot on the slowest kind. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BenchCase, type CaseContext, cost, inPhase, type Measurement } from '../case.ts';
 import { syncFileSystem } from '../disks/device.ts';
@@ -25,6 +25,18 @@ export const disksCase: BenchCase = {
       ...(await withRig(spec, dir, settings, (rig) => onDevices(rig, sizes.disks))),
     ];
   },
+};
+
+export const rebootCase: BenchCase = {
+  ...disksCase,
+  name: 'reboot',
+  title: 'a follower starts on a slow disk with an empty page cache',
+  run: ({ spec, dir, sizes }) =>
+    withRig(spec, dir, { ...sizes.disks, writesPerSecond: WRITES_PER_SECOND }, async (rig) => {
+      await rig.write(sizes.disks.compacted);
+      const figures = await JOBS['cold-start'].run(rig, PROFILES.slow);
+      return [cost('until the first full list', figures.seconds, 's'), ...clientFigures(figures)];
+    }),
 };
 
 /** The members share the machine's own disk. No device takes CPU time here, so this phase also measures their cost. */
@@ -59,14 +71,7 @@ async function onDevices(rig: Rig, { warmupWrites, seconds, compacted }: DiskSiz
     await Promise.all([compact(leader, false), sleep(2000 * seconds)]);
   });
   await finished();
-
-  const reboot = await JOBS['cold-start'].run(rig, PROFILES.slow);
-  return [
-    ...measurements,
-    ...inPhase('compaction', clientFigures(compaction)),
-    cost('from a reboot to the first full list', reboot.seconds, 's'),
-    ...inPhase('reboot', clientFigures(reboot)),
-  ];
+  return [...measurements, ...inPhase('compaction', clientFigures(compaction))];
 }
 
 function clientFigures({ writeMs, readMs, errors, failedOrSlow }: ClientFigures): Measurement[] {

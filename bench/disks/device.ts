@@ -7,6 +7,8 @@ import { INSTANT, type Profile } from './profiles.ts';
 
 /** Lazy initialization would write during the measurements. */
 const MKFS_OPTIONS = ['-q', '-T', 'largefile', '-E', 'nodiscard,lazy_itable_init=0,lazy_journal_init=1'];
+/** Linux's default of 128 kB. A machine's loop devices can differ in it, which changes the time of cold reads. */
+const READ_AHEAD_SECTORS = 256;
 
 export interface Requests {
   readonly reads: number;
@@ -85,6 +87,9 @@ export class Device {
       this.#cacheSetting = `/sys/block/${basename(this.#loop)}/queue/write_cache`;
       // The next user of the loop device would inherit the setting.
       this.#cleanUp.defer(() => writeFileSync(this.#cacheSetting, 'write back'));
+      const readAhead = run('blockdev', '--getra', this.#loop);
+      run('blockdev', '--setra', String(READ_AHEAD_SECTORS), this.#loop);
+      this.#cleanUp.defer(() => run('blockdev', '--setra', readAhead, this.#loop));
       run('mkfs.ext4', ...MKFS_OPTIONS, this.#loop);
       run('mount', this.#loop, dir);
       this.#cleanUp.defer(() => run('umount', '--lazy', dir));
