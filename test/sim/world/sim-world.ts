@@ -240,7 +240,7 @@ export class SimWorld implements NodeHost {
   survivesLossOf(node: SimNode, asFounder = false): boolean {
     const self = this.#losable(node);
     if (self === undefined) return false;
-    if (this.#additions > 0 && this.#isUnguardedPair) return false;
+    if (this.#mayAddToUnguardedPair(this.#additions)) return false;
     if (asFounder && !this.raftLogs.allHaveBeenLed(self.id)) return false;
     return this.raftLogs.survivesLossOf(self, this.log.reference.index);
   }
@@ -267,7 +267,7 @@ export class SimWorld implements NodeHost {
    * (strict-reconfig-check), and without that check an operator should not request it.
    */
   get isUnsafeToAdd(): boolean {
-    return this.nodes.some((node) => node.isImpaired) && this.#isUnguardedPair;
+    return this.nodes.some((node) => node.isImpaired) && this.#mayAddToUnguardedPair(this.#additions + 1);
   }
 
   /** Awaits a request that may add a voter. It may enter the log at any time until it ends. */
@@ -290,9 +290,11 @@ export class SimWorld implements NodeHost {
     }
   }
 
-  get #isUnguardedPair(): boolean {
+  /** The pending removals, or the first of the pending `additions`, may form that pair. */
+  #mayAddToUnguardedPair(additions: number): boolean {
+    if (additions === 0 || this.plan.knobs.strictReconfig === true) return false;
     const voters = this.log.reference.cluster.votersAt(Infinity).length;
-    return this.plan.knobs.strictReconfig !== true && voters >= 2 && voters - this.#removals <= 2;
+    return voters + additions > 2 && voters - this.#removals <= 2;
   }
 
   snapshotArrives(node: SimNode): void {
