@@ -192,6 +192,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     check('!isRejoining(responses.get(id))', 'true'),
   ),
   bug(
+    'takes-the-floor-from-a-rejoining-voter',
+    { 'joiner-and-a-rejoining-voter': 'no progress' },
+    check('ends = [...ofWitnesses]', 'ends = [...ofVoters]'),
+  ),
+  bug(
     'joins-beside-a-silent-voter',
     { 'joiner-and-a-silent-leader': 'incomplete leader' },
     check('mayMissLeader &&', 'false &&'),

@@ -221,6 +221,14 @@ const LOSSES: readonly Scope[] = [
     budgets: { exchange: ANY, heartbeat: 1, resume: ANY, 'query|conclude': ANY, crash: 2, timeout: 1 },
   },
   {
+    name: 'joiner-and-a-rejoining-voter',
+    voters: 3,
+    joiners: 1,
+    // Walk 5752382. After a crash of the leader, only member 2 holds its rejoin entry, and it cannot campaign.
+    prefix: 'lose-wal 2 1; timeout 1; exchange 1 3; add 4 at 1; exchange 1 3; stall 1; exchange 1 2; join 4 1',
+    budgets: { exchange: 3, 'query|conclude': ANY, 'crash 1': 1, timeout: 1 },
+  },
+  {
     name: 'rollback',
     voters: 3,
     prefix: LED,

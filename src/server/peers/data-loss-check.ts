@@ -114,20 +114,22 @@ export class DataLossCheck {
     const others = new Map(lists.flat().map((voter) => [voter.id, voter]));
     others.delete(memberId);
     // A voter that has lost its log has also forgotten what it committed with a joining member.
-    const isWitness = ({ id }: Member): boolean =>
+    const isWitness = ({ id }: Pick<Member, 'id'>): boolean =>
       responses.has(id) && (joined === undefined || !isRejoining(responses.get(id)));
     this.awaited = [...others.values()].filter((voter) => !isWitness(voter));
     if (!lists.every((voters) => intersectsEveryQuorum(voters, isWitness))) return TOO_FEW_RESPONSES;
-    // Only a leader could bring the voters up to a learner's log, and they may need this member to elect one.
     const ofVoters = new Map([...responses].filter(([peer]) => others.has(peer)));
-    const ends = [...ofVoters].map(([id, response]) => sentEndOf(id, response));
+    // Only a leader could bring the voters up to the log of a learner or a rejoining voter, and they may need this member
+    // to elect one.
+    const ofWitnesses = new Map([...ofVoters].filter(([id]) => isWitness({ id })));
+    const ends = [...ofWitnesses].map(([id, response]) => sentEndOf(id, response));
     if (joined === undefined) return this.#awaitLogs(responses, lists, ends);
     // A silent voter may lead, and count an acknowledgement of entries that no responding peer has yet. While the others
     // are a quorum, they can end this wait by electing one of themselves.
     const isDispensable = lists.every((voters) => hasQuorum(voters, ({ id }) => counts(responses.get(id))));
     const mayMissLeader = ofVoters.size < others.size || followsSilentLeader(responses);
     if (isDispensable && mayMissLeader && !includesLeader(ofVoters)) return TOO_FEW_RESPONSES;
-    const { lastIndex, logTerm = 0 } = furthestOf([...ends, ...endsOfNonVoters(responses, ofVoters)]) ?? {};
+    const { lastIndex, logTerm = 0 } = furthestOf([...ends, ...endsOfNonVoters(responses, ofWitnesses)]) ?? {};
     return { kind: 'new', voteFloor: lastIndex === undefined ? undefined : { index: lastIndex, term: logTerm } };
   }
 
@@ -207,8 +209,9 @@ function followsSilentLeader(responses: Responses): boolean {
 }
 
 /**
- * What learners and removed members add to the vote floor. A removed member that still leads can commit all that it has
- * sent. A peer that has applied more than any responding voter may be the only holder of what earlier voters committed.
+ * What learners, removed members and rejoining voters add to the vote floor. A removed member that still leads can commit
+ * all that it has sent. A peer that has applied more than any of `ofVoters` may be the only holder of what earlier voters
+ * committed.
  */
 function endsOfNonVoters(responses: Responses, ofVoters: Responses): (LogEnd | undefined)[] {
   const appliedByVoters = Math.max(0, ...[...ofVoters.values()].map(({ progress }) => progress?.appliedIndex ?? 0));
