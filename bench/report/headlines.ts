@@ -28,7 +28,9 @@ export function requireConfirmed({ selection, row }: Measured): void {
       throw new Error(`"${selection.label}" needs two runs of ${ROUNDS_MIN} rounds: give both to --publish-from`);
     return quorate.median / etcd.median;
   }) as [number, number];
-  if (Math.max(ratio / previous, previous / ratio) > RATIO_DRIFT_MAX) {
+  // A count of 0 makes a ratio 0 or NaN. Only two ratios of 0 agree.
+  const agree = ratio <= previous * RATIO_DRIFT_MAX && previous <= ratio * RATIO_DRIFT_MAX;
+  if (!agree) {
     const ratios = `${rounded(previous)} and ${rounded(ratio)} times etcd's`;
     throw new Error(`the runs of "${selection.label}" disagree (${ratios}): remove it from the README's selection`);
   }

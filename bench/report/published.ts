@@ -1,10 +1,11 @@
 /**
  * Publishes benchmark results. bench/published.json holds the latest result of every case, in plaintext and over TLS, grouped by
- * the run that measured it. The figures in README.md and docs/benchmarks.md are generated from that file, never copied by hand.
+ * the run that measured it. The documents' figures are generated from that file, never copied by hand.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
+import { diskTable } from './disk-table.ts';
 import { factList, headlineChart, headlineRows, headlineTable, requireConfirmed } from './headlines.ts';
 import type { Results, Row } from './results.ts';
 import { FACTS, HEADLINES, SUMMARY } from './selection.ts';
@@ -101,11 +102,13 @@ export async function pages(
   const headlines = headlineRows(runs, HEADLINES);
   for (const headline of headlines) requireConfirmed(headline);
   const [readme, manual] = [join(ROOT, 'README.md'), join(ROOT, 'docs', 'benchmarks.md')];
-  const image = `![The figures of the table below, as bars](${CHART})`;
+  const checklist = join(ROOT, 'docs', 'production.md');
+  const image = `![The table as bars](${CHART})`;
   const figures = `${image}\n\n${headlineTable(headlines)}`;
   return [
     { path: readme, text: await withBlocks(readme, { facts: factList(headlines, FACTS), figures }) },
     { path: manual, text: await withBlocks(manual, { figures: summaryTables(runs, SUMMARY) }) },
+    { path: checklist, text: await withBlocks(checklist, { disks: diskTable(runs) }) },
     { path: join(ROOT, CHART), text: headlineChart(headlines) },
   ];
 }

@@ -36,12 +36,14 @@ const ALL_DISKS = Object.keys(DISKS) as Disk[];
 
 const writeOn = (disk: Disk): Selection => select('disks', `${disk}: write p50`, `Median write, ${DISKS[disk]}`);
 const readOn = (disk: Disk): Selection => select('disks', `${disk}: read p50`, `Median read, ${DISKS[disk]}`);
+export const fioOn = (disk: Disk): Selection => select('fio', `${disk}: sync p99`, DISKS[disk]);
 const API_SERVER = [
   select('api-server', 'create p50', "kube-apiserver's median create, cheap cloud disk"),
   select('api-server', 'update p50', "kube-apiserver's median update, cheap cloud disk"),
 ];
 const COMPACTION = select('disks', 'compaction: write p50', 'Write during a compaction, cheap cloud disk');
-const REBOOT = select('disks', 'from a reboot to the first full list', 'Reboot to first full list, cheap cloud disk');
+const LATE = select('disks', 'compaction: failed or over 1 s', 'Over 1 s or failed in a compaction, cheap cloud disk');
+const REBOOT = select('reboot', 'until the first full list', 'Reboot to first full list, cheap cloud disk');
 const CRASH = select(
   'leader-kill',
   'until the first write through the others',
@@ -60,6 +62,8 @@ export const HEADLINES: Headlines = {
     ...(['local', 'cloud', 'consumer', 'slow'] as const).flatMap((disk) =>
       group(`Write / read, ${DISKS[disk]}`, [writeOn(disk), readOn(disk)]),
     ),
+    ...group(`kube-apiserver's create / update, ${DISKS.slow}`, API_SERVER),
+    LATE,
     REBOOT,
     CRASH,
   ],
@@ -97,7 +101,8 @@ export const SUMMARY: readonly Selection[] = [
   ]),
   ...group('Faults and background work', [
     COMPACTION,
-    select('disks', 'compaction: failed requests', 'Requests that fail during that compaction'),
+    LATE,
+    select('disks', 'compaction: failed requests', 'Of those, failed'),
     REBOOT,
     CRASH,
     SHUTDOWN,
@@ -136,7 +141,6 @@ export const SUMMARY: readonly Selection[] = [
     select('kubernetes-5k-40000-b-objects', 'device bytes per payload byte', 'Write amplification with 40 kB objects'),
     select('database-size', '5 kB: after churn', 'Size of a database with 100 MB of values'),
     select('scans', 'HashKV: took', 'Time to hash the store (HashKV)'),
-    select('scans', 'Snapshot: took', 'Time to save a snapshot'),
     select('backup', 'time per put, 10 x 50', 'Time per put with a continuous backup, relative to none'),
   ]),
 ];

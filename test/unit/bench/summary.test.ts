@@ -162,10 +162,10 @@ test('the published summary has at most 40 rows', () => {
   expect(SUMMARY.length).toBeLessThanOrEqual(40);
 });
 
-function dated(day: number, quorate: readonly number[], cpuModel = 'CPU A'): Results {
+function dated(day: number, quorate: readonly number[], cpuModel = 'CPU A', etcd = 100): Results {
   const rounds = {
     quorate: quorate.map((ms) => [cost('rate', ms, 'ms')]),
-    etcd: quorate.map(() => [cost('rate', 100, 'ms')]),
+    etcd: quorate.map(() => [cost('rate', etcd, 'ms')]),
   };
   const rows = rowsOf({ name: 'put', title: '', rounds, failures: [] });
   return { ...run(cpuModel, 'aaa', false, rows), date: `2025-03-0${day}` };
@@ -180,6 +180,14 @@ test('a headline needs two runs of five rounds on one machine, with similar rati
   for (const first of [dated(2, FIVE), dated(1, FIVE.slice(1)), dated(1, FIVE, 'CPU B')])
     expect(after(first)).toThrow('needs two runs of 5 rounds');
   expect(after(dated(1, [90, 90, 90, 90, 90]))).toThrow("disagree (0.90 and 0.52 times etcd's)");
+});
+
+test('a headline of 0 needs 0 in both runs, and more from etcd', () => {
+  const none = FIVE.map(() => 0);
+  const after = (first: Results) => () => requireConfirmed(published(first, dated(2, none)));
+  expect(after(dated(1, none))).not.toThrow();
+  expect(after(dated(1, FIVE))).toThrow('disagree');
+  expect(after(dated(1, none, 'CPU A', 0))).toThrow('disagree');
 });
 
 test('a row with two runs has a winner only if both have it', () => {
