@@ -59,7 +59,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     },
     NO_CREDIT,
     NO_CONFIRMATION,
-    check(', ...endsOfNonVoters(responses, ofVoters)', ''),
+    check(', ...endsOfNonVoters(responses, ofWitnesses)', ''),
     check(' || followsSilentLeader(responses)', ''),
   ),
   bug('steps-down-during-a-rejoin', { 'rejoin-by-snapshot': 'stepped down needlessly' }, NO_CREDIT),
