@@ -197,6 +197,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     check('ends = [...ofWitnesses]', 'ends = [...ofVoters]'),
   ),
   bug(
+    'asks-no-learner-for-its-commit-index',
+    { 'joiner-and-a-later-term': 'no progress' },
+    core('elections', ' || type === MessageType.MsgPreVote;\n    if (id', ';\n    if (id'),
+  ),
+  bug(
     'joins-beside-a-silent-voter',
     { 'joiner-and-a-silent-leader': 'incomplete leader' },
     check('mayMissLeader &&', 'false &&'),

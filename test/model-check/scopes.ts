@@ -229,6 +229,16 @@ const LOSSES: readonly Scope[] = [
     budgets: { exchange: 3, 'query|conclude': ANY, 'crash 1': 1, timeout: 1 },
   },
   {
+    name: 'joiner-and-a-later-term',
+    voters: 3,
+    learners: 1,
+    joiners: 1,
+    // Only member 1 and the learner know that the last entry of term 2 is committed, and only they hold an entry of term 3.
+    prefix: `${LED}; add 5 at 1; settle; propose 1; deliver 1 2; deliver 1 3; deliver 2 1; deliver 3 1; cut 1 2; cut 1 3; step-down 1; timeout 1; deliver 1 2; deliver 1 3; deliver 2 1; deliver 3 1; exchange 1 4; cut 1 2; cut 1 3; join 5 2`,
+    budgets: { 'query|conclude': ANY },
+    healsAll: true,
+  },
+  {
     name: 'rollback',
     voters: 3,
     prefix: LED,

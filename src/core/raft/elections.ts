@@ -57,7 +57,9 @@ function startVote(state: RaftState, kind: CampaignKind): void {
 function requestVotes(state: RaftState, type: number, term: number, context: Uint8Array): void {
   const entries = pendingVoters(state);
   for (const id of state.tracker.progress.keys()) {
-    if (id === state.id || !state.tracker.isVoter(id)) continue;
+    // A learner's pre-vote does not count, but its refusal may carry a commit index that no running voter knows.
+    const isAsked = state.tracker.isVoter(id) || type === MessageType.MsgPreVote;
+    if (id === state.id || !isAsked) continue;
     const message = newMessage(type, id);
     message.term = term;
     message.index = state.log.lastIndex;

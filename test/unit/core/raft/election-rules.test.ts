@@ -145,6 +145,20 @@ describe('paper §5.2: leader election', () => {
     expect(one.raft.role).toBe('candidate');
   });
 
+  test('a learner is asked for a pre-vote, which does not count, and for no vote', () => {
+    const conf = confState([1n, 2n, 3n], { learners: [4n] });
+    const one = new SmallCluster(4, { preVote: true }, () => emptyDisk(conf)).member(1);
+    const receiversOf = (type: number) => sent(one).flatMap((each) => (each.type === type ? each.to : []));
+    one.raft.campaign();
+    one.settle();
+    expect(receiversOf(MsgPreVote)).toEqual([2n, 3n, 4n]);
+    one.raft.step(message(MsgPreVoteResp, { from: 4n, term: 1 }));
+    expect(one.raft.role).toBe('pre-candidate');
+    one.raft.step(message(MsgPreVoteResp, { from: 2n, term: 1 }));
+    one.settle();
+    expect(receiversOf(MsgVote)).toEqual([2n, 3n]);
+  });
+
   test('a candidate follows the leader of its own term', () => {
     const one = new SmallCluster(3).member(1);
     one.raft.campaign();
