@@ -13,6 +13,8 @@ const COLOUR = { quorate: '#2a9d8f', etcd: '#9aa5b1', text: '#1f2328', note: '#5
 /** In pixels. */
 const LAYOUT = { margin: 16, columns: 2, columnWidth: 370, rowHeight: 66, barWidth: 200, barHeight: 16 } as const;
 
+type RunFigures = Readonly<Record<'ratio' | 'etcd', number>>;
+
 export function headlineRows(runs: readonly Results[], { rows, etcdAhead }: Headlines): Measured[] {
   const loss = etcdAhead.map((selection) => find(runs, selection)).find((one) => winnerOf(one) === 'etcd');
   if (loss === undefined)
@@ -22,18 +24,18 @@ export function headlineRows(runs: readonly Results[], { rows, etcdAhead }: Head
 
 /** A headline needs two runs that agree. One run can catch a server at a bad time, in all of its rounds. */
 export function requireConfirmed({ selection, row }: Measured): void {
-  const [ratio, previous] = [row, row.previous].map((run) => {
+  const [last, previous] = [row, row.previous].map((run) => {
     const { quorate, etcd } = run ?? {};
     if (quorate === undefined || etcd === undefined || Math.min(quorate.values.length, etcd.values.length) < ROUNDS_MIN)
       throw new Error(`"${selection.label}" needs two runs of ${ROUNDS_MIN} rounds: give both to --publish-from`);
-    return quorate.median / etcd.median;
-  }) as [number, number];
-  // A count of 0 makes a ratio 0 or NaN. Only two ratios of 0 agree.
-  const agree = ratio <= previous * RATIO_DRIFT_MAX && previous <= ratio * RATIO_DRIFT_MAX;
-  if (!agree) {
-    const ratios = `${rounded(previous)} and ${rounded(ratio)} times etcd's`;
-    throw new Error(`the runs of "${selection.label}" disagree (${ratios}): remove it from the README's selection`);
-  }
+    return { ratio: quorate.median / etcd.median, etcd: etcd.median };
+  }) as [RunFigures, RunFigures];
+  // Two ratios of 0 are equal whatever etcd's figures are, so those must agree instead.
+  const compared = last.ratio === 0 && previous.ratio === 0 ? 'etcd' : 'ratio';
+  const [a, b] = [previous[compared], last[compared]];
+  if (a <= b * RATIO_DRIFT_MAX && b <= a * RATIO_DRIFT_MAX) return;
+  const figures = `${rounded(a)} and ${rounded(b)} ${compared === 'etcd' ? 'for etcd' : "times etcd's"}`;
+  throw new Error(`the runs of "${selection.label}" disagree (${figures}): remove it from the README's selection`);
 }
 
 /** A list item for each fact. A fact must be a headline that quorate wins. */

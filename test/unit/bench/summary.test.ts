@@ -182,12 +182,14 @@ test('a headline needs two runs of five rounds on one machine, with similar rati
   expect(after(dated(1, [90, 90, 90, 90, 90]))).toThrow("disagree (0.90 and 0.52 times etcd's)");
 });
 
-test('a headline of 0 needs 0 in both runs, and more from etcd', () => {
+test('a headline of 0 needs 0 in both runs, and similar figures from etcd', () => {
   const none = FIVE.map(() => 0);
   const after = (first: Results) => () => requireConfirmed(published(first, dated(2, none)));
   expect(after(dated(1, none))).not.toThrow();
   expect(after(dated(1, FIVE))).toThrow('disagree');
   expect(after(dated(1, none, 'CPU A', 0))).toThrow('disagree');
+  expect(after(dated(1, none, 'CPU A', 80))).not.toThrow();
+  expect(after(dated(1, none, 'CPU A', 1))).toThrow('disagree (1.0 and 100 for etcd)');
 });
 
 test('a row with two runs has a winner only if both have it', () => {
