@@ -1,5 +1,6 @@
 /**
- * Preloaded into each member of a soak. On SIGWINCH it collects garbage, and writes what remains to SOAK_PROBE_FILE.
+ * Preloaded into each member of a soak. On SIGWINCH every thread collects its garbage, and the main thread writes what
+ * it still holds to SOAK_PROBE_FILE.
  * It also holds the planted leaks, each of which loses something per accepted connection.
  *
  * This is plain JavaScript, because every thread of the member loads it, and type stripping would add to their memory.
@@ -9,7 +10,7 @@ const { openSync, renameSync, writeFileSync } = require('node:fs');
 const path = require('node:path');
 const { getHeapSpaceStatistics, setFlagsFromString } = require('node:v8');
 const { runInNewContext } = require('node:vm');
-const { isMainThread } = require('node:worker_threads');
+const { BroadcastChannel, isMainThread } = require('node:worker_threads');
 
 const { SOAK_PROBE_FILE: file, SOAK_LEAK: leak } = process.env;
 const kept = [];
@@ -23,13 +24,23 @@ const LEAKS = {
   },
 };
 
+setFlagsFromString('--expose-gc');
+const gc = runInNewContext('gc');
+const threads = new BroadcastChannel('soak-probe').unref();
+
+function collect() {
+  gc();
+  // Another thread frees the buffers after a collection, and the next collection waits for it.
+  gc({ type: 'minor' });
+}
+
+// V8 leaves 64 MB of dead buffers in a worker thread. malloc keeps the memory of each new peak, which looks like growth.
+threads.onmessage = collect;
+
 if (isMainThread) {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc');
   process.on('SIGWINCH', () => {
-    // Another thread frees the buffers after a collection, and the next collection waits for it.
+    threads.postMessage('collect');
     collect();
-    collect({ type: 'minor' });
     // The compiler adds code for many minutes. The process's memory includes it.
     const spaces = getHeapSpaceStatistics().filter(({ space_name: name }) => !/code|trusted/.test(name));
     const heap = spaces.reduce((sum, space) => sum + space.space_used_size, 0);
