@@ -8,7 +8,7 @@ import { AuthClient, type Permission } from '../support/auth-client.ts';
 import { ETCD, lacks } from '../support/needs.ts';
 import { startQuorate } from '../support/quorate-process.ts';
 import { RawClient, RpcError } from '../support/raw-client.ts';
-import { startEtcd } from '../support/real-etcd.ts';
+import { etcdIsAtLeast, startEtcd } from '../support/real-etcd.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 import { campaignSeed } from '../support/test-length.ts';
 
@@ -34,6 +34,13 @@ interface Step {
   readonly method: string;
   readonly request: object;
   readonly as: string | undefined;
+}
+
+/** Whether a request has a range that ends before it begins, also in a txn. */
+function hasInvertedRange(request: object): boolean {
+  const { key = '', range_end: end = '' } = request as { key?: string; range_end?: string };
+  if (KEYS.includes(end) && end <= key) return true;
+  return Object.values(request).some((value) => typeof value === 'object' && hasInvertedRange(value as object));
 }
 
 class Generator {
@@ -179,19 +186,16 @@ class Side {
     return outcome;
   }
 
-  /** For failure messages. */
-  async permissionsOf(name: string): Promise<string> {
+  /** The permissions of all the user's roles, each as its type, key and range end. */
+  async permissionsOf(name: string): Promise<string[][]> {
     const root = new AuthClient(this.#client, await this.#tokenOf('root'));
-    const { roles } = await root.call<{ roles: string[] }>('UserGet', { name });
-    const shown = roles.map(async (role) => {
-      const { perm } = await root.call<{ perm: Required<Permission>[] }>('RoleGet', { role });
-      const ranges = perm.map(({ permType, key, range_end }) => [
-        permType,
-        ...[key, range_end].map((end) => Buffer.from(end).toString()),
-      ]);
-      return `${role}: ${JSON.stringify(ranges)}`;
-    });
-    return (await Promise.all(shown)).join(', ');
+    const user = await root.call<{ roles: string[] }>('UserGet', { name }).catch(refused);
+    const roles = (user?.roles ?? []).map((role) =>
+      root.call<{ perm: Required<Permission>[] }>('RoleGet', { role }).catch(refused),
+    );
+    return (await Promise.all(roles))
+      .flatMap((role) => role?.perm ?? [])
+      .map(({ permType, key, range_end }) => [permType, ...[key, range_end].map((end) => Buffer.from(end).toString())]);
   }
 
   async hash(): Promise<string> {
@@ -241,6 +245,13 @@ function withoutHeaders({ keys, ...rest }: Record<string, unknown>): object {
   return { ...rest, keys: sorted };
 }
 
+/** etcd 3.7 changed the order of permissions on one key, which decides an inverted range. quorate keeps the earlier one. */
+async function dependsOnVersion(etcd: Side, { service, request, as }: Step): Promise<boolean> {
+  if (!etcdIsAtLeast('3.7') || service !== 'KV' || as === undefined || !hasInvertedRange(request)) return false;
+  const byKey = Map.groupBy(await etcd.permissionsOf(as), ([, key]) => key);
+  return [...byKey.values()].some((permissions) => new Set(permissions.map(([, , end]) => end)).size > 1);
+}
+
 describe.skipIf(lacks(ETCD))('random auth changes and requests', () => {
   let sides: Side[] = [];
 
@@ -249,19 +260,51 @@ describe.skipIf(lacks(ETCD))('random auth changes and requests', () => {
     sides = [];
   });
 
-  test.each(RUNS)('have the same outcomes on etcd and quorate (seed %i)', { timeout: 600_000 }, async (seed) => {
+  async function start(): Promise<[Side, Side]> {
     const flags = ['--bcrypt-cost=4'];
     const servers = await Promise.all([startEtcd({ flags: [...flags, FAST_COMMIT_FLAG] }), startQuorate({ flags })]);
     sides = servers.map((server) => new Side(server));
-    const [etcd, quorate] = sides as [Side, Side];
     await Promise.all(sides.map((side) => side.begin()));
+    return sides as [Side, Side];
+  }
+
+  test('quorate decides an inverted range as etcd 3.5 and 3.6 do, and unlike 3.7', async () => {
+    const [etcd, quorate] = await start();
+    const grants = ['af', 'ae', 'b', 'd', 'f'].map(([key, range_end = '']): Step => {
+      const request = { name: 'r1', perm: { permType: 'READ', key, range_end } };
+      return { service: 'Auth', method: 'RoleGrantPermission', request, as: 'root' };
+    });
+    const isDenied = async (side: Side): Promise<boolean> => {
+      await side.step({
+        service: 'Auth',
+        method: 'RoleRevokePermission',
+        request: { role: 'r1', key: 'a', range_end: 'c' },
+        as: 'root',
+      });
+      for (const step of grants) await side.step(step);
+      await side.step({ service: 'Auth', method: 'UserGrantRole', request: { user: 'u1', role: 'r2' }, as: 'root' });
+      const outcome = await side.step({
+        service: 'KV',
+        method: 'Range',
+        request: { key: 'e', range_end: 'a' },
+        as: 'u1',
+      });
+      return outcome === '7 etcdserver: permission denied';
+    };
+    expect(await isDenied(quorate)).toBe(true);
+    expect(await isDenied(etcd)).toBe(!etcdIsAtLeast('3.7'));
+  });
+
+  test.each(RUNS)('have the same outcomes on etcd and quorate (seed %i)', { timeout: 600_000 }, async (seed) => {
+    const [etcd, quorate] = await start();
     const generator = new Generator(seed);
     const seen = new Map<string, number>();
     for (let i = 0; i < OPERATIONS; i++) {
       const step = generator.next();
+      if (await dependsOnVersion(etcd, step)) continue;
       const [expected, found] = await Promise.all([etcd.step(step), quorate.step(step)]);
       const context =
-        found === expected ? '' : `${i} ${JSON.stringify(step)} ${await etcd.permissionsOf(step.as ?? '')}: `;
+        found === expected ? '' : `${i} ${JSON.stringify([step, await etcd.permissionsOf(step.as ?? '')])}: `;
       expect(context + found).toBe(context + expected);
       const what = /^\d/.test(expected) ? expected : 'OK';
       seen.set(what, (seen.get(what) ?? 0) + 1);
