@@ -109,6 +109,45 @@ test('a short list passes a crowd of slow readers that wait for longer ones', as
   expect((await call(rig, lists('near'))).slowestMs).toBeLessThan(500);
 });
 
+test.each([
+  { valueBytes: 100_000, clients: 200 },
+  { valueBytes: 1e6, clients: 100 },
+])(
+  'a short list passes slow readers of huge ranges with values of $valueBytes bytes',
+  async ({ valueBytes, clients }) => {
+    const rig = await memberWith(30e6 / valueBytes, valueBytes);
+    await call(rig, puts('near', 60_000, 10), 10);
+    for (let i = 0; i < clients; i++) {
+      new Load(rig, lists('pod'), SLOW).inFlight(1);
+      // A new revision keeps them from sharing one response.
+      await call(rig, puts('lease', 1));
+    }
+    await rig.loop.runFor(1000);
+    expect(rig.member.compactor.holds.size).toBeGreaterThan(clients / 2);
+    expect((await call(rig, lists('near'))).slowestMs).toBeLessThan(500);
+  },
+);
+
+test('a short list does not wait for a burst of long ones to be read and dropped', async () => {
+  const rig = await memberWith(600, 10_000);
+  await call(rig, puts('near', 60_000, 10), 10);
+  rig.shortage.noteProcessUse(0.65);
+  for (let i = 0; i < 300; i++) new Load(rig, lists('pod'), SLOW).inFlight(1);
+  await rig.loop.runFor(50);
+  expect(rig.member.compactor.holds.size).toBeLessThan(150);
+  expect((await call(rig, lists('near'))).slowestMs).toBeLessThan(1500);
+});
+
+test('a short list is sent ahead of a crowd that reads huge ranges at full speed', async () => {
+  const rig = await memberWith(120, 100_000);
+  await call(rig, puts('near', 60_000, 10), 10);
+  rig.shortage.noteProcessUse(0.65);
+  for (let i = 0; i < 100; i++) new Load(rig, lists('pod')).inFlight(1);
+  await rig.loop.runFor(1000);
+  expect(rig.member.compactor.holds.size).toBeGreaterThan(50);
+  expect((await call(rig, lists('near'))).slowestMs).toBeLessThan(200);
+});
+
 test('a distant client is hardly slowed by what others leave in their sockets', async () => {
   const rig = await memberWith(10, 1e6);
   const listMs = async (): Promise<number> => (await call(rig, lists('pod'), 1, { oneWayMs: 20 })).slowestMs;

@@ -43,6 +43,7 @@ const CROWDS = {
     }),
   requests: (rig, options) => crowd(rig, 100, 3, puts('blob', 1e6), options),
   reads: (rig, options) => crowd(rig, 300, 1, gets('large0'), options),
+  chunks: (rig, options) => crowd(rig, 100, 1, lists('huge'), options),
   longReads: (rig, options) => crowd(rig, 50, 1, descendingLists('large'), options),
   events: (rig, options) => watchAll(rig, { clients: 100, watches: 1, gapMs: 10 }, options),
 } satisfies Record<string, (rig: Rig, options: ClientOptions) => unknown>;
@@ -55,6 +56,12 @@ async function filledMember(largeKeys = 6): Promise<Rig> {
   return rig;
 }
 
+/** It exceeds the spare memory, so it is never built whole. */
+async function addHugeRange(rig: Rig): Promise<void> {
+  await new Load(rig, puts('huge', 1e6, 50)).once(50);
+  await rig.loop.runFor(1500);
+}
+
 const LANES = Object.keys(CROWDS) as (keyof typeof CROWDS)[];
 // Watches that are open hold `standing` whatever their clients do.
 const CASES = LANES.flatMap((lane) =>
@@ -64,6 +71,7 @@ const CASES = LANES.flatMap((lane) =>
 test.each(CASES)('with $lane $state, every other lane is served, and all permits return', async ({ lane, state }) => {
   const rig = await filledMember();
   const { loop, pool } = rig;
+  if (lane === 'chunks') await addHugeRange(rig);
   const watchers = lane === 'events' ? [] : [new Watcher(rig)];
   const beforeBytes = bufferBytes();
   CROWDS[lane](rig, state === 'stalled' ? STALLED : SLOW);
@@ -79,6 +87,7 @@ test.each(CASES)('with $lane $state, every other lane is served, and all permits
     calls: puts('lease', 300),
     requests: puts('state', 500_000),
     reads: gets('large1'),
+    chunks: lists('large'),
     longReads: descendingLists('large'),
   };
   // Small calls and reads also pass a crowd in their own lane.

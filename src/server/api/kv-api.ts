@@ -16,6 +16,7 @@ import { assert } from '#core/base/assert.ts';
 import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import { AlarmType, encodeTxnResponse } from '#core/gen/rpc.ts';
 import type { CompactionResponseInit, PutResponseInit, RangeRequest, TxnRequest } from '#core/gen/rpc.ts';
+import { RangeSizeJob } from '#core/mvcc/range-size-job.ts';
 import type { RangeTask } from '#core/mvcc/range-task.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Compactor } from '../state/compactor.ts';
@@ -234,7 +235,7 @@ export class KvApi {
     return {
       length,
       chunkBytesMax,
-      next: () => this.admission.withPermit(caller, chunkBytesMax, () => message.next()),
+      next: () => this.admission.withPermit(caller, chunkBytesMax, () => message.next(), true),
       onEnded: (callback) => message.onEnded(callback),
       close: () => message.close(),
     };
@@ -343,6 +344,9 @@ export class KvApi {
         return new RangeResponseJob(new RangeResponseBuilder(), (taker) => store.rangeJob(request, taker, permitted));
       },
       mayChunk,
+      permitted === undefined && isChunkable(request)
+        ? (bounds) => new RangeSizeJob(store, request, bounds)
+        : undefined,
     );
     return { segments: builder.finish(), ...read };
   }

@@ -6,6 +6,7 @@
  */
 import type { ResponseJob } from '#core/apply/range-response-job.ts';
 import { Code, contextCanceled, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import type { SizeBounds } from '#core/mvcc/range-size-job.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Job } from '#core/ports/job.ts';
 import type { Caller } from '../callers/caller.ts';
@@ -49,6 +50,9 @@ const UNCOUNTED_BYTES_MAX = 4096;
 const WHOLE_SHARE = 1 / 4;
 /** gRPC cannot send a longer message. The chunks' plan finds that out without building it. */
 const WHOLE_BYTES_MAX = 2 ** 31;
+
+/** Starts a job that estimates the size of a response without building it. */
+export type Estimate = (bounds: SizeBounds) => Job<number>;
 
 /** The result of an attempt that has given up. */
 const DROPPED = Symbol('dropped');
@@ -111,13 +115,13 @@ export class ReadAdmission {
     return permit !== undefined;
   }
 
-  /** For a response of about `bytes`. Rejects with Canceled once the caller is gone, or with the error of `read`. */
-  async withPermit<T>(caller: Caller, bytes: number, read: () => T | Promise<T>): Promise<T> {
-    const permit = await this.#pool.laneOfResponse(bytes).acquire(bytes, caller);
+  /** For a response or chunk of about `bytes`. Rejects with Canceled once the caller is gone, or with the error of `read`. */
+  async withPermit<T>(caller: Caller, bytes: number, read: () => T | Promise<T>, isChunk = false): Promise<T> {
+    const permit = await this.#pool.laneOfResponse(bytes, isChunk).acquire(bytes, caller);
     try {
       if (this.#jobs.isStopped) throw etcdError('Stopped');
       const response = await read();
-      this.#pool.noteBuilt(bytes);
+      this.#pool.noteBuilt(bytes, permit.lane);
       return response;
     } finally {
       permit.release();
@@ -130,9 +134,9 @@ export class ReadAdmission {
   }
 
   /** Rejects with TooManyRequests, RESPONSE_TOO_LARGE, Canceled once the caller is gone, or the job's error. */
-  async run<T>(caller: Caller, make: () => ResponseJob<T>, mayChunk = false): Promise<T> {
+  async run<T>(caller: Caller, make: () => ResponseJob<T>, mayChunk = false, estimate?: Estimate): Promise<T> {
     if (!this.hasFreeSlot) {
-      const { result, bytes } = await this.#tryShort(caller, make);
+      const { result, bytes } = await this.#tryShort(caller, make, estimate);
       if (result !== DROPPED) return result;
       // Chunks need no slot either.
       if (mayChunk && bytes > Math.max(READ_BYTES_MAX, this.#pool.spareBytes)) throw RESPONSE_TOO_LARGE;
@@ -158,7 +162,7 @@ export class ReadAdmission {
   }
 
   /** A short read must not queue behind long ones. It learns its size before it waits for memory, so it can overtake. */
-  async #tryShort<T>(caller: Caller, make: () => ResponseJob<T>): Promise<Tried<T>> {
+  async #tryShort<T>(caller: Caller, make: () => ResponseJob<T>, estimate: Estimate | undefined): Promise<Tried<T>> {
     const { reads } = this.#pool;
     const read = async (permit?: Permit): Promise<Tried<T>> => {
       const attempt = new Attempt(this.#pool, caller, permit);
@@ -166,7 +170,10 @@ export class ReadAdmission {
       const result = await attempt.settle(() => this.#jobs.run(countedJob(attempt, make(), SHORT_UNITS)));
       return { result, bytes: attempt.bytes, isDone: attempt.isDone };
     };
-    const tried = await this.#shortSlots.run(caller, () => {
+    const tried = await this.#shortSlots.run(caller, async (): Promise<Tried<T>> => {
+      // Otherwise each long read of a burst builds and drops READ_BYTES_MAX, while the short ones wait behind it.
+      const bytes = estimate ? await this.#jobs.run(estimate({ keysMax: SHORT_UNITS, bytesMax: READ_BYTES_MAX })) : 0;
+      if (bytes > READ_BYTES_MAX) return { result: DROPPED, bytes, isDone: false };
       const permit = reads.wantedBytes === 0 ? reads.tryAcquire(READ_BYTES_MAX, caller.connection) : undefined;
       return permit === undefined ? this.#unreservedSlots.run(caller, () => read()) : read(permit);
     });

@@ -84,8 +84,10 @@ export class MemoryPool implements LaneOwner {
   readonly calls = this.#addLane({ share: 7 / 8, bytesMax: 768 * MIB, waits: false });
   /** Larger requests, until their response. */
   readonly requests = this.#addLane({ share: 1 / 2, bytesMax: 256 * MIB, waits: true });
-  /** Responses up to READ_BYTES_MAX, and the chunks of huge ranges. */
+  /** Responses up to READ_BYTES_MAX. */
   readonly reads = this.#addLane({ share: 1 / 2, bytesMax: 256 * MIB, waits: true });
+  /** The chunks of huge ranges. In `reads`, a short list would wait for one chunk of each. */
+  readonly chunks = this.#addLane({ share: 1 / 2, bytesMax: 256 * MIB, waits: true });
   /** Longer responses that are built whole. */
   readonly longReads = this.#addLane({ share: 1 / 2, bytesMax: 768 * MIB, waits: true });
   /** Undelivered watch events. */
@@ -156,7 +158,8 @@ export class MemoryPool implements LaneOwner {
     const { floorBytes } = this;
     let bytes = this.#sizeBytes - this.#outsideBytes;
     for (const lane of this.lanes) bytes -= Math.max(lane.usedBytes, floorBytes);
-    return bytes;
+    // The floor of `chunks` overdraws the pool. It would otherwise lower responseBytesMax, which clients rely on.
+    return bytes + floorBytes;
   }
 
   /** The largest response that can be built whole, once the lanes that wait have retreated to their floors. */
@@ -204,13 +207,13 @@ export class MemoryPool implements LaneOwner {
     return refused;
   }
 
-  laneOfResponse(bytes: number): Lane {
-    return bytes <= READ_BYTES_MAX ? this.reads : this.longReads;
+  laneOfResponse(bytes: number, isChunk = false): Lane {
+    if (bytes > READ_BYTES_MAX) return this.longReads;
+    return isChunk ? this.chunks : this.reads;
   }
 
   /** Counts a response until its transport retains it. A batch of reads runs before a transport sees any of them. */
-  noteBuilt(bytes: number): void {
-    const lane = this.laneOfResponse(bytes);
+  noteBuilt(bytes: number, lane: Lane = this.laneOfResponse(bytes)): void {
     const permit = this.#built.get(lane) ?? lane.charge();
     permit.resize(permit.bytes + bytes);
     this.#built.set(lane, permit);
@@ -303,7 +306,9 @@ export class MemoryPool implements LaneOwner {
     if (lane !== this.longReads) return Infinity;
     const bytes = this.#wholeBytesMax(this.#borrowedBy(lane));
     // If the others have nothing left to return, a wait would never end. The read checks responseBytesMax itself.
-    return bytes + this.floorBytes >= this.responseBytesMax ? Infinity : bytes;
+    // A crowd keeps its lane up to one permit above the floor.
+    const unreturnedBytes = this.floorBytes + Math.min(this.#borrowedBy(this.chunks), READ_BYTES_MAX);
+    return bytes + unreturnedBytes >= this.responseBytesMax ? Infinity : bytes;
   }
 
   changed(byBytes: number): void {

@@ -38,7 +38,7 @@ export class GatewayCall implements GatewayTransportCall {
   constructor(request: HttpRequest, pool: MemoryPool, isBidirectional: boolean) {
     this.#request = request;
     this.timeoutMs = timeoutOf(request.header('grpc-timeout'));
-    this.#laneOf = (bytes) => (isBidirectional ? pool.events : pool.laneOfResponse(bytes));
+    this.#laneOf = (bytes) => (isBidirectional ? pool.events : pool.laneOfResponse(bytes, this.isChunked));
     this.memory = new ExchangeMemory(pool, request);
     const { connectionId: connection, isTls } = request;
     this.peer = { address: this.memory.remote, connection, isTls, commonName: undefined };

@@ -39,6 +39,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   readonly metadata: RpcMetadata;
   readonly timeoutMs: number | undefined;
   isScheduled = false;
+  /** Whether the response is sent by sendChunk(). */
+  isChunked = false;
   /** The stream's send window in bytes. */
   sendWindow: number;
   /** Undefined before the call is open and once it is over. */
@@ -58,8 +60,6 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   #isOver = false;
   /** Whether the backlog has exceeded DRAIN_MARK_BYTES since the last drain notification. */
   #isAboveMark = false;
-  /** Whether the response is sent by sendChunk(). */
-  #isChunked = false;
   /** What the stream holds in the lane `calls`, as last reported to the connection. */
   #reportedBytes: number;
   /** The stream's own memory; 0 if #standing covers it. */
@@ -197,14 +197,15 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   }
 
   sendChunk(chunk: BufferList, messageBytes: number): void {
-    this.#enqueueSegments(chunk, this.#isChunked ? undefined : messageBytes);
-    this.#isChunked = true;
+    const isFirst = !this.isChunked;
+    this.isChunked = true;
+    this.#enqueueSegments(chunk, isFirst ? messageBytes : undefined);
   }
 
   sendStatus(code: number, message: string): void {
     if (this.#isEnding || this.#isOver) return;
     this.#isEnding = true;
-    const isTruncated = this.#isChunked && code !== 0;
+    const isTruncated = this.isChunked && code !== 0;
     if (this.backlogBytes > 0 && !isTruncated) this.#pendingStatus = { code, message };
     else this.#writeStatus(code, message);
   }
@@ -340,7 +341,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   }
 
   #laneOf(responseBytes: number): Lane {
-    return this.#events?.lane ?? this.#owner.pool.laneOfResponse(responseBytes);
+    return this.#events?.lane ?? this.#owner.pool.laneOfResponse(responseBytes, this.isChunked);
   }
 
   #queued(outbound: Outbound): void {

@@ -12,6 +12,8 @@ export interface QueuedSender {
   isScheduled: boolean;
   /** Whether the client can still send too, as on a watch stream. Default: false. */
   readonly isBidirectional?: boolean;
+  /** Whether the queued bytes are only one chunk of a huge range. Default: false. */
+  readonly isChunked?: boolean;
   /** Number of queued bytes. */
   readonly backlogBytes: number;
   /**
@@ -33,7 +35,7 @@ export class SendScheduler {
   readonly #touched: QueuedSender[] = [];
   #long: QueuedSender | undefined;
 
-  /** Stays true until that response has been sent to its end. */
+  /** Stays true until that response, or its chunk, has been sent to its end. */
   get hasLongResponse(): boolean {
     return this.#long !== undefined;
   }
@@ -56,7 +58,8 @@ export class SendScheduler {
     if (sender.isScheduled || !sender.canSend()) return;
     sender.isScheduled = true;
     this.#ready.push(sender);
-    if (sender.backlogBytes > READ_BYTES_MAX && sender.isBidirectional !== true) this.#long = sender;
+    const isLong = sender.isChunked === true || sender.backlogBytes > READ_BYTES_MAX;
+    if (isLong && sender.isBidirectional !== true) this.#long = sender;
   }
 
   /** Writes until `hasCapacity` returns false, the window closes or no data is left. Returns the number of writes. */

@@ -93,7 +93,7 @@ function countWaiting({ member, pool, frontEnd }: WaitSources, isBusy: boolean):
   const counts = { disk: 0, peers: 0, 'main-thread': 0, memory: 0, 'slow-client': 0, reads: 0 };
   counts[logReason(member, isBusy)] += member.server.proposals.size + member.server.node.pendingReads;
   const { admission, measuredReads } = frontEnd.reads;
-  const unserved = pool.reads.waitingConnections().length + pool.longReads.waitingConnections().length;
+  const unserved = [pool.reads, pool.chunks, pool.longReads].flatMap((lane) => lane.waitingConnections()).length;
   // While all slots are taken, the running reads hold the memory themselves.
   const isUnread = unserved > 0 && admission.waitingConnections().length === 0 && !isBusy;
   counts[isUnread ? 'slow-client' : 'reads'] += Math.max(measuredReads.pending, unserved);

@@ -115,7 +115,7 @@ test('a large permit that a slow holder keeps waiting does not stop the smaller 
   expect(granted).toEqual(['large']);
 });
 
-test.each(['requests', 'reads', 'longReads', 'events'] as const)(
+test.each(['requests', 'reads', 'chunks', 'longReads', 'events'] as const)(
   '%s grants one connection half of a large pool, less what is outside, unless the process is under pressure',
   (name) => {
     const pool = new MemoryPool(new ManualClock(), 12_000 * MIB);
@@ -146,6 +146,14 @@ test('the other lanes retreat for a response that needs most of the pool', () =>
   reads.resize(6 * MIB);
   clock.advance(0);
   expect(granted).toEqual(['long']);
+});
+
+test('crowds that keep `reads` and `chunks` at their floors neither shrink nor starve the largest response', () => {
+  const { clock, pool, granted, wait } = rig();
+  for (const lane of [pool.reads, pool.chunks]) lane.charge(3.5 * MIB);
+  wait(pool.longReads, 70, 'long');
+  clock.advance(0);
+  expect([pool.responseBytesMax, granted]).toEqual([70 * MIB, ['long']]);
 });
 
 test('with the calls full, only connections above an equal share are refused', () => {

@@ -227,6 +227,14 @@ test.each(['/v3/watch', '/v3/kv/range'])(
   },
 );
 
+test('a chunk that the client has not read counts in its own lane', async () => {
+  const { pool, put, next } = rig(1);
+  const response = put(0, '/v3/kv/range');
+  (await next()).sendChunk(rangeOf(500_000));
+  await response;
+  expect([pool.chunks.usedBytes > 500_000, pool.reads.usedBytes]).toEqual([true, 0]);
+});
+
 test('a crowd of long responses shares one time slice per event-loop iteration', async () => {
   const { put, next } = rig(100, true, 1024 * MIB);
   const responses = Array.from({ length: 100 }, () => put(0, '/v3/kv/range'));
