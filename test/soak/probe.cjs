@@ -35,10 +35,11 @@ function collect() {
 }
 
 // V8 leaves 64 MB of dead buffers in a worker thread. malloc keeps the memory of each new peak, which looks like growth.
-threads.onmessage = collect;
+threads.addEventListener('message', collect);
 
 if (isMainThread) {
   process.on('SIGWINCH', () => {
+    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- A BroadcastChannel has no origin.
     threads.postMessage('collect');
     collect();
     // The compiler adds code for many minutes. The process's memory includes it.
