@@ -39,8 +39,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   readonly metadata: RpcMetadata;
   readonly timeoutMs: number | undefined;
   isScheduled = false;
-  /** Whether the response is sent by sendChunk(). */
-  isChunked = false;
+  /** The total length of the messages that were queued, also of one whose chunks have only begun. */
+  responseBytes = 0;
   /** The stream's send window in bytes. */
   sendWindow: number;
   /** Undefined before the call is open and once it is over. */
@@ -60,6 +60,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   #isOver = false;
   /** Whether the backlog has exceeded DRAIN_MARK_BYTES since the last drain notification. */
   #isAboveMark = false;
+  /** Whether the response is sent by sendChunk(). */
+  #isChunked = false;
   /** What the stream holds in the lane `calls`, as last reported to the connection. */
   #reportedBytes: number;
   /** The stream's own memory; 0 if #standing covers it. */
@@ -197,15 +199,15 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   }
 
   sendChunk(chunk: BufferList, messageBytes: number): void {
-    const isFirst = !this.isChunked;
-    this.isChunked = true;
+    const isFirst = !this.#isChunked;
+    this.#isChunked = true;
     this.#enqueueSegments(chunk, isFirst ? messageBytes : undefined);
   }
 
   sendStatus(code: number, message: string): void {
     if (this.#isEnding || this.#isOver) return;
     this.#isEnding = true;
-    const isTruncated = this.isChunked && code !== 0;
+    const isTruncated = this.#isChunked && code !== 0;
     if (this.backlogBytes > 0 && !isTruncated) this.#pendingStatus = { code, message };
     else this.#writeStatus(code, message);
   }
@@ -327,7 +329,9 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
 
   #enqueue(head: Uint8Array, tail: Uint8Array | undefined): void {
     this.#outbound ??= new Outbound(this.#owner.pool);
-    this.#outbound.push(head, tail, this.#laneOf(head.length + (tail?.length ?? 0)));
+    const bytes = head.length + (tail?.length ?? 0);
+    this.responseBytes += bytes;
+    this.#outbound.push(head, tail, this.#laneOf(bytes));
     this.#queued(this.#outbound);
   }
 
@@ -335,13 +339,14 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   #enqueueSegments(segments: BufferList, messageBytes: number | undefined): void {
     if (this.#isEnding || this.#isOver) return;
     this.#outbound ??= new Outbound(this.#owner.pool);
+    this.responseBytes += messageBytes ?? 0;
     if (messageBytes !== undefined) this.#outbound.pushPrefix(messageBytes);
     this.#outbound.pushSegments(segments, this.#laneOf(segments.length));
     this.#queued(this.#outbound);
   }
 
   #laneOf(responseBytes: number): Lane {
-    return this.#events?.lane ?? this.#owner.pool.laneOfResponse(responseBytes, this.isChunked);
+    return this.#events?.lane ?? this.#owner.pool.laneOfResponse(responseBytes, this.#isChunked);
   }
 
   #queued(outbound: Outbound): void {

@@ -12,8 +12,8 @@ export interface QueuedSender {
   isScheduled: boolean;
   /** Whether the client can still send too, as on a watch stream. Default: false. */
   readonly isBidirectional?: boolean;
-  /** Whether the queued bytes are only one chunk of a huge range. Default: false. */
-  readonly isChunked?: boolean;
+  /** The response's size as far as it is known. A snapshot or a huge range queues little at a time. Default: the backlog. */
+  readonly responseBytes?: number;
   /** Number of queued bytes. */
   readonly backlogBytes: number;
   /**
@@ -35,7 +35,7 @@ export class SendScheduler {
   readonly #touched: QueuedSender[] = [];
   #long: QueuedSender | undefined;
 
-  /** Stays true until that response, or its chunk, has been sent to its end. */
+  /** Stays true until nothing of that response is queued. */
   get hasLongResponse(): boolean {
     return this.#long !== undefined;
   }
@@ -58,7 +58,7 @@ export class SendScheduler {
     if (sender.isScheduled || !sender.canSend()) return;
     sender.isScheduled = true;
     this.#ready.push(sender);
-    const isLong = sender.isChunked === true || sender.backlogBytes > READ_BYTES_MAX;
+    const isLong = (sender.responseBytes ?? sender.backlogBytes) > READ_BYTES_MAX;
     if (isLong && sender.isBidirectional !== true) this.#long = sender;
   }
 
