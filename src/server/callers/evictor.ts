@@ -56,16 +56,21 @@ const MOVED_BYTES_MIN = 16 * 1024;
 /** While stalled holders have at most this share of a lane's use, clients wait for active ones and not for them. */
 const STALLED_SHARE = 1 / 2;
 
-/** A holder at one check. */
-interface Sample {
+/** What a holder owes of one lane. Its times are per lane, so that an old small debt cannot shorten those of a new one. */
+interface Debt {
   readonly holder: Holder;
-  readonly owed: ReadonlyMap<Lane, number>;
-  /** The holder has stalled unless its movedBytes reach this by the next check. */
-  readonly dueBytes: number;
+  readonly bytes: number;
   /** 0 unless the holder has stalled. */
   readonly stalledMs: number;
   /** How long others have waited during this stall. It counts checks, so a pause of the server is not the holder's. */
   readonly blockingMs: number;
+}
+
+/** A holder at one check. */
+interface Sample {
+  readonly debts: ReadonlyMap<Lane, Debt>;
+  /** The holder has stalled unless its movedBytes reach this by the next check. */
+  readonly dueBytes: number;
 }
 
 /** The connections that wait for each lane's memory. */
@@ -165,12 +170,15 @@ export class Evictor {
     });
     if (owed.size === 0) return undefined;
     const last = this.#samples.get(holder);
-    const isStalled = last !== undefined && holder.movedBytes < last.dueBytes;
-    const isBlocking = [...owed.keys()].some((lane) => othersWait(demand, lane, holder));
-    const blockingMs = isStalled ? last.blockingMs + (isBlocking ? addedMs : 0) : 0;
-    const stalledMs = isStalled ? last.stalledMs + addedMs : 0;
-    const dueBytes = holder.movedBytes + Math.min(owedBytes, MOVED_BYTES_MIN);
-    return { holder, owed, stalledMs, blockingMs, dueBytes };
+    const unpaid = last !== undefined && holder.movedBytes < last.dueBytes ? last.debts : undefined;
+    const debts = new Map<Lane, Debt>();
+    for (const [lane, bytes] of owed) {
+      const old = unpaid?.get(lane);
+      const stalledMs = old === undefined ? 0 : old.stalledMs + addedMs;
+      const blockingMs = old === undefined ? 0 : old.blockingMs + (othersWait(demand, lane, holder) ? addedMs : 0);
+      debts.set(lane, { holder, bytes, stalledMs, blockingMs });
+    }
+    return { debts, dueBytes: holder.movedBytes + Math.min(owedBytes, MOVED_BYTES_MIN) };
   }
 
   /** Evicts the largest stalled holders until the rest have STALLED_SHARE of what the lane used. */
@@ -178,21 +186,19 @@ export class Evictor {
     const isExhausted = this.#pool.isExhaustedBy(lane);
     const isRecalled = this.#pool.isPressed && lane.isFull;
     if (!isExhausted && !isRecalled && !demand.has(lane)) return;
-    const bytesOf = ({ owed }: Sample): number => owed.get(lane) ?? 0;
-    const sum = (samples: readonly Sample[]): number => samples.reduce((bytes, sample) => bytes + bytesOf(sample), 0);
-    const owing = [...this.#samples.values()].filter(({ owed }) => owed.has(lane));
-    const stalled = owing.filter(({ stalledMs }) => stalledMs > 0).toSorted((a, b) => bytesOf(b) - bytesOf(a));
+    const sum = (debts: readonly Debt[]): number => debts.reduce((total, { bytes }) => total + bytes, 0);
+    const owing = [...this.#samples.values()].flatMap(({ debts }) => debts.get(lane) ?? []);
+    const stalled = owing.filter(({ stalledMs }) => stalledMs > 0).toSorted((a, b) => b.bytes - a.bytes);
     // Each holder of a shared buffer owes all of it, so their sum may exceed the lane's use.
     let excessBytes = sum(stalled) - STALLED_SHARE * Math.max(lane.usedBytes, sum(owing));
-    for (const sample of stalled) {
+    for (const { holder, bytes, blockingMs, stalledMs } of stalled) {
       if (excessBytes <= 0) return;
       // A smaller holder is not closed in place of one whose time has not run out yet.
-      excessBytes -= bytesOf(sample);
-      const { holder, blockingMs, stalledMs } = sample;
+      excessBytes -= bytes;
       const isNeeded = isExhausted || (isRecalled && stalledMs >= WAIT_MS);
       if (!isNeeded && (blockingMs < WAIT_MS || !othersWait(demand, lane, holder))) continue;
       const reason = isNeeded ? 'memory is exhausted' : 'another client has waited for the memory';
-      this.#pool.refusals.record('memory', { remote: holder.remote, bytes: bytesOf(sample), reason });
+      this.#pool.refusals.record('memory', { remote: holder.remote, bytes, reason });
       holder.evict();
     }
   }

@@ -298,40 +298,56 @@ it('a connection gets a reserved grant of write buffers for many medium response
   expect(resize).toHaveBeenCalledWith(7 * 1024 ** 2);
 });
 
+/** Has a message of this size echoed over TLS. `writes` are the socket's backlogs after each write. */
+async function echoOverTls(bytes: number) {
+  const folder = new CertificateFolder();
+  onTestFinished(() => folder.remove());
+  const authority = await folder.authority('test');
+  const { cert, key } = await authority.issue('server');
+  const pool = new MemoryPool(new ManualClock());
+  const join = vi.spyOn(pool.evictor, 'join');
+  const server = await startEchoServer((options) => new H2Transport(options), { pool });
+  const writes: number[] = [];
+  const secure = createServer({ cert, key, ALPNProtocols: ['h2'] }, (socket: TLSSocket) => {
+    const write = socket.write.bind(socket);
+    vi.spyOn(socket, 'write').mockImplementation((chunk, done) => {
+      const result = write(chunk, done as never);
+      writes.push(socket.writableLength);
+      return result;
+    });
+    server.transport.accept(socket);
+  });
+  await new Promise<void>((resolve) => secure.listen(0, '127.0.0.1', resolve));
+  const url = `https://127.0.0.1:${(secure.address() as AddressInfo).port}`;
+  const session = connectHttp2(url, { ca: authority.cert, settings: { initialWindowSize: 1 << 22 } });
+  onTestFinished(async () => {
+    session.destroy();
+    secure.close();
+    await server.stop(10);
+  });
+  await new Promise((resolve) => session.once('connect', resolve));
+  session.setLocalWindowSize(1 << 22);
+  const call = session.request({ ':method': 'POST', ':path': '/t.Echo/Now', 'content-type': 'application/grpc' });
+  call.end(message(Buffer.alloc(bytes)));
+  expect(Buffer.concat(await call.toArray())).toHaveLength(bytes + 5);
+  return { pool, writes, holder: join.mock.calls[0]?.[0] };
+}
+
 describe('over TLS, where Node keeps a buffer for the largest write', () => {
   it.each([
     { bytes: 300_000, isLarge: false },
     { bytes: 1_500_000, isLarge: true },
   ])('a response of $bytes bytes is written in large chunks: $isLarge', async ({ bytes, isLarge }) => {
-    const folder = new CertificateFolder();
-    onTestFinished(() => folder.remove());
-    const authority = await folder.authority('test');
-    const { cert, key } = await authority.issue('server');
-    const pool = new MemoryPool(new ManualClock());
-    const server = await startEchoServer((options) => new H2Transport(options), { pool });
-    const writes: number[] = [];
-    const secure = createServer({ cert, key, ALPNProtocols: ['h2'] }, (socket: TLSSocket) => {
-      const write = socket.write.bind(socket);
-      vi.spyOn(socket, 'write').mockImplementation((chunk, done) => {
-        const result = write(chunk, done as never);
-        writes.push(socket.writableLength);
-        return result;
-      });
-      server.transport.accept(socket);
-    });
-    await new Promise<void>((resolve) => secure.listen(0, '127.0.0.1', resolve));
-    const url = `https://127.0.0.1:${(secure.address() as AddressInfo).port}`;
-    const session = connectHttp2(url, { ca: authority.cert, settings: { initialWindowSize: 1 << 22 } });
-    onTestFinished(async () => {
-      session.destroy();
-      secure.close();
-      await server.stop(10);
-    });
-    await new Promise((resolve) => session.once('connect', resolve));
-    session.setLocalWindowSize(1 << 22);
-    const call = session.request({ ':method': 'POST', ':path': '/t.Echo/Now', 'content-type': 'application/grpc' });
-    call.end(message(Buffer.alloc(bytes)));
-    expect(Buffer.concat(await call.toArray())).toHaveLength(bytes + 5);
+    const { pool, writes } = await echoOverTls(bytes);
     expect([Math.max(...writes) > 40_000, pool.standing.usedBytes > 0]).toEqual([isLarge, isLarge]);
   });
+});
+
+it('a TLS client that has read its response holds no memory, although no event reports a small write', async () => {
+  const { holder } = await echoOverTls(10_000);
+  await waitFor(() => {
+    const owed: number[] = [];
+    holder?.visitOwed((_, bytes) => owed.push(bytes));
+    expect(owed).toEqual([0]);
+  }, 2);
 });

@@ -271,7 +271,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   }
 
   visitOwed(visit: OwedVisitor): void {
-    visit(this.pool.calls, this.#capacity.bytes + (this.#headerBlock?.bytes ?? 0));
+    // The recorded backlog is stale after a small write over TLS, which no 'drain' follows.
+    visit(this.pool.calls, this.#socket.writableLength + (this.#headerBlock?.bytes ?? 0));
     if (this.#streams.size > 0) for (const stream of this.#streams.all()) stream.visitOwed(visit);
   }
 

@@ -104,6 +104,25 @@ test('a client has its full time for a response, however long it has waited for 
   expect(evicted).toEqual(['a']);
 });
 
+test('a client has its full time for a response, however long it has held memory of another lane', () => {
+  const { clock, pool, evicted, hold, wait } = rig();
+  const holder = Object.assign(hold('a', 40), { owes: false });
+  const { visitOwed } = holder;
+  holder.visitOwed = (visit) => {
+    // As an idle watch stream does on a crowded member.
+    visit(pool.calls, 2048);
+    visitOwed(visit);
+  };
+  pool.noteProcessUse(1);
+  wait();
+  clock.advance(60_000);
+  holder.owes = true;
+  clock.advance(2000);
+  expect(evicted).toEqual([]);
+  clock.advance(250);
+  expect(evicted).toEqual(['a']);
+});
+
 test('the holder of another lane is evicted for a refused client, but not for a waiting one', () => {
   const { clock, pool, evicted, hold, wait } = rig();
   hold('long', 60, pool.longReads);
