@@ -19,7 +19,7 @@ const ending = new AbortController();
 parentPort?.once('message', () => ending.abort());
 
 async function repeat(
-  { name, member, isSmall, path, request, pauseMs }: Probe,
+  { name, member, isSmall, isRouted, path, request, pauseMs }: Probe,
   connection: GrpcConnection,
 ): Promise<void> {
   // The first pause lets the load begin.
@@ -28,7 +28,7 @@ async function repeat(
     const startMs = performance.now();
     const report = (status?: string): void =>
       parentPort?.postMessage(
-        { name, member, isSmall, ms: performance.now() - startMs, status } satisfies ProbeReport,
+        { name, member, isSmall, isRouted, ms: performance.now() - startMs, status } satisfies ProbeReport,
         [],
       );
     const progress = setInterval(report, PROGRESS_MS);

@@ -14,6 +14,8 @@ export interface Probe extends Call {
   readonly name: string;
   readonly member: string;
   readonly url: string;
+  /** Whether it takes the load's route. */
+  readonly isRouted: boolean;
   /** A member must serve a small call under any load. */
   readonly isSmall: boolean;
   readonly pauseMs: number;
@@ -26,7 +28,7 @@ export interface ProbeThreadData {
   readonly ca: string | undefined;
 }
 
-export interface ProbeReport extends Pick<Probe, 'name' | 'member' | 'isSmall'> {
+export interface ProbeReport extends Pick<Probe, 'name' | 'member' | 'isSmall' | 'isRouted'> {
   readonly ms: number;
   /** Undefined while the call is in progress. */
   readonly status: string | undefined;
@@ -44,8 +46,8 @@ const LARGE_PUT = { name: 'large put', path: PUT, request: putOf('probe/large', 
 /** The large calls take the load's route. The others are local, and show what distant clients cost a nearby one. */
 export function probesOf({ name: member, server }: ClusterMember, routedUrl: string): Probe[] {
   return [
-    ...[GET, SMALL_PUT, LIST].map((call) => ({ ...call, member, url: server.clientUrl })),
-    ...[LARGE_LIST, LARGE_PUT].map((call) => ({ ...call, member, url: routedUrl })),
+    ...[GET, SMALL_PUT, LIST].map((call) => ({ ...call, member, url: server.clientUrl, isRouted: false })),
+    ...[LARGE_LIST, LARGE_PUT].map((call) => ({ ...call, member, url: routedUrl, isRouted: true })),
   ];
 }
 

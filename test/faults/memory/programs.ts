@@ -60,18 +60,21 @@ async function distantReader({ connect, isOver, record }: LoadContext): Promise<
 /** API servers hold a connection and a watch for each resource type. Each watch must deliver an event. */
 async function manyConnections(context: LoadContext): Promise<void> {
   const { connect, memoryMib, record } = context;
-  const writer = connect();
   const watches: Promise<void>[] = [];
-  await inTurn(scaled(2400, memoryMib), 16, () => {
+  const watch = (connection: GrpcConnection): Promise<void> => {
     const created = Promise.withResolvers<void>();
     const onMessage = (message: Buffer): string | undefined => {
       created.resolve();
       return endAtFirstEvent(message);
     };
-    const ended = connect().call(WATCH, watchOf('types/'), { isOpen: true, deadlineMs: RECOVERY_MS, onMessage });
+    const ended = connection.call(WATCH, watchOf('types/'), { isOpen: true, deadlineMs: RECOVERY_MS, onMessage });
     watches.push(ended.then(record).then(created.resolve));
     return created.promise;
-  });
+  };
+  const writer = connect();
+  // Without an open call, a proxy would give the writer's connection to another client.
+  await watch(writer);
+  await inTurn(scaled(2400, memoryMib) - 1, 16, () => watch(connect()));
   await insist(context, () => writer.call(PUT, putOf('types/key', 100)));
   await Promise.all(watches);
 }

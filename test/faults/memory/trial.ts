@@ -61,7 +61,7 @@ export class Trial {
   readonly #unserved = new Set<string>();
   readonly #probes = new Map<string, number>();
   /** The members that have closed a connection of a load, and those that have ended a read for a snapshot. */
-  readonly #disconnecting = new Set<ClusterMember>();
+  readonly #disconnecting = new Set<string>();
   readonly #installing = new Set<string>();
   /** Resolves when the rest of the loads cannot change the verdict. */
   readonly #decided = Promise.withResolvers<void>();
@@ -200,7 +200,7 @@ export class Trial {
     this.#options.note(`${name} on ${member.name}`);
     const record = (status: string): void => {
       if (this.#phase === 'closed') return;
-      if (status === DISCONNECTED) this.#disconnecting.add(member);
+      if (status === DISCONNECTED) this.#disconnecting.add(member.name);
       if (ENDED_BY_SNAPSHOT.test(status) && !this.#options.isControl) this.#installing.add(member.name);
       else this.#record(name, status, REFUSAL.test(status) || status === DISCONNECTED || status === TIMED_OUT);
     };
@@ -221,15 +221,18 @@ export class Trial {
     };
   }
 
-  #recordProbe({ name, member, isSmall, ms, status }: ProbeReport): void {
+  #recordProbe({ name, member, isSmall, isRouted, ms, status }: ProbeReport): void {
     if (this.#phase === 'closed') return;
     this.#probes.set(name, Math.max(ms, this.#probes.get(name) ?? 0));
     if (this.#options.isExcuse?.(this.#probes) === true) this.#decided.resolve();
     if (status === undefined) return;
+    // A proxy gives idle connections to other clients, so its probe may need a new one, which a full member refuses.
+    const isReconnecting = isRouted && this.#has('proxy') && status === DISCONNECTED;
+    if (isReconnecting) this.#disconnecting.add(member);
     // A small write may wait for a slow disk until it times out.
     const isDocumented = isSmall
       ? this.#has('slow-disk') && status.includes('timed out')
-      : REFUSAL.test(status) || status === TIMED_OUT;
+      : REFUSAL.test(status) || status === TIMED_OUT || isReconnecting;
     if (ENDED_BY_SNAPSHOT.test(status) && !this.#options.isControl) this.#installing.add(member);
     else this.#record(`probe "${name}" of ${member}`, status, isDocumented);
   }
@@ -305,7 +308,7 @@ export class Trial {
         this.#unserved.add(what);
       }
     }
-    if (this.#disconnecting.has(member) && refusals.get('connections') === 0)
+    if (this.#disconnecting.has(member.name) && refusals.get('connections') === 0)
       this.#violations.add(`${member.name} has disconnected a client below the limit on connections`);
     if (this.#installing.has(member.name) && (await cluster.snapshotsReceived(member)) === 0)
       this.#violations.add(`${member.name} has ended a read for a snapshot, and has received none`);
