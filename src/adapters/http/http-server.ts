@@ -3,9 +3,11 @@
 import http from 'node:http';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { finished } from 'node:stream/promises';
 import { TLSSocket } from 'node:tls';
 import { remoteOf } from '#core/base/ip-address.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import type { MemoryPool } from '#server/callers/memory-pool.ts';
 import { Refusals } from '#server/callers/refusals.ts';
 import { RequestQueue } from '#server/callers/request-queue.ts';
 import { piecesOf } from './http-message.ts';
@@ -28,6 +30,11 @@ const CHUNKING_OVERHEAD_BYTES = 256 * 1024;
 const CHUNKING_FACTOR = 4;
 /** The longest unread body after which a connection stays open. */
 const DISCARDED_BYTES_MAX = 16 * 1024 ** 2;
+/**
+ * The kernel enlarges the receive buffer of a connection that has carried a longer body. HTTP/1.1 cannot keep the next
+ * body out of that buffer, so in a shortage the client must open a new connection.
+ */
+const RECEIVE_BUFFER_BYTES = 128 * 1024;
 /** ASCII text up to this size goes to the socket as a string. A Buffer would stay as garbage, and force collections. */
 const ASCII_BYTES_MAX = 32 * 1024;
 
@@ -38,6 +45,8 @@ export interface WebSocketHandler {
   accept(message: IncomingMessage, socket: Socket, head: Buffer): void;
 }
 
+type Pool = Pick<MemoryPool, 'noteGarbage' | 'spareBytes'>;
+
 export class HttpServer {
   readonly #handler: SafeHandler;
   readonly #server: http.Server;
@@ -46,6 +55,7 @@ export class HttpServer {
   readonly #requestQueue = new RequestQueue();
   readonly #webSockets: WebSocketHandler | undefined;
   readonly #refusals: Refusals;
+  readonly #pool: Pool;
   #isStopping = false;
   #onEmpty: (() => void) | undefined;
 
@@ -56,7 +66,9 @@ export class HttpServer {
     headersTimeoutMs = HEADERS_TIMEOUT_MS,
     webSockets?: WebSocketHandler,
     refusals = new Refusals(logger),
+    pool: Pool = { noteGarbage: () => {}, spareBytes: Infinity },
   ) {
+    this.#pool = pool;
     this.#refusals = refusals;
     this.#webSockets = webSockets;
     this.#handler = new SafeHandler(handler, logger);
@@ -141,25 +153,31 @@ export class HttpServer {
       this.#busy.set(socket, requests - 1);
       if (this.#isStopping && requests === 1) socket.end();
     });
+    const declaredBytes = Number(message.headers['content-length']);
+    const isShort = declaredBytes <= DISCARDED_BYTES_MAX;
     out.on('finish', () => {
       // The rest of the body is discarded. Closing would race with the client's next request, so only a long rest causes it.
-      const isShort = Number(message.headers['content-length']) <= DISCARDED_BYTES_MAX;
       if (!message.complete && !isShort) socket.end();
     });
     if (before !== undefined) await before;
-    if (out.destroyed) return;
-    const request = new NodeRequest(message, out, this.#refusals);
-    const response = await this.#handler.handle(request);
-    if (!request.isBodyRead) message.resume();
-    if (this.#isStopping) out.setHeader('Connection', 'close');
-    const { status, headers, body } = response;
-    if (typeof body === 'string' || body instanceof Uint8Array) {
+    // The response before this one may have closed the connection.
+    if (out.destroyed || !socket.writable) return;
+    const discardBody = (): void =>
+      void message.on('data', ({ length }: Buffer) => this.#pool.noteGarbage(length)).resume();
+    const request = new NodeRequest(message, out, this.#refusals, discardBody);
+    const { status, headers, body, onProgress } = await this.#handler.handle(request);
+    if (!request.isBodyRead) discardBody();
+    const isWhole = typeof body === 'string' || body instanceof Uint8Array;
+    const isRetired = isWhole && isShort && declaredBytes > RECEIVE_BUFFER_BYTES && this.#pool.spareBytes <= 0;
+    if (this.#isStopping || isRetired) out.setHeader('Connection', 'close');
+    if (isWhole) {
       out.writeHead(status, { ...headers, 'Content-Length': Buffer.byteLength(body) });
-      out.end(body);
+      if (isRetired && !message.complete) await endAfterRequest(message, out, body);
+      else out.end(body);
     } else {
       out.writeHead(status, headers);
       out.flushHeaders();
-      await this.#sendParts(request.path, out, body, response.onProgress);
+      await this.#sendParts(request.path, out, body, onProgress);
     }
   }
 
@@ -185,6 +203,19 @@ export class HttpServer {
       out.destroy();
     }
   }
+}
+
+/** Responds at once, but closes later: unread data would reset the connection, and the client could lose the response. */
+async function endAfterRequest(
+  message: IncomingMessage,
+  out: ServerResponse,
+  body: string | Uint8Array,
+): Promise<void> {
+  out.flushHeaders();
+  out.write(body);
+  message.once('timeout', () => message.socket.destroy());
+  await finished(message).catch(() => {});
+  out.end();
 }
 
 async function sendPart(
@@ -248,9 +279,11 @@ class NodeRequest implements HttpRequest {
   readonly #message: IncomingMessage;
   readonly #gone = new AbortController();
   readonly #refusals: Refusals;
+  readonly #discardBody: () => void;
 
-  constructor(message: IncomingMessage, out: ServerResponse, refusals: Refusals) {
+  constructor(message: IncomingMessage, out: ServerResponse, refusals: Refusals, discardBody: () => void) {
     this.#refusals = refusals;
+    this.#discardBody = discardBody;
     this.#message = message;
     this.method = message.method ?? 'GET';
     ({ path: this.path, query: this.query, search: this.search } = parseTarget(message.url ?? '/'));
@@ -298,8 +331,8 @@ class NodeRequest implements HttpRequest {
         yield chunk as Uint8Array;
       }
     } finally {
-      // Discard the rest. A paused socket would keep its buffers, and miss that the client has left.
-      this.#message.resume();
+      // A paused socket would keep its buffers, and miss that the client has left.
+      this.#discardBody();
     }
   }
 }

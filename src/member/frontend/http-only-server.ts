@@ -30,7 +30,7 @@ export class HttpOnlyServer implements Sinks {
   constructor(handler: HttpHandler, deps: HttpDeps) {
     const { clock, logger, pool, refusals, maxConcurrentStreams, transport: Transport } = deps;
     const httpLogger = logger.child('http');
-    this.http1 = new HttpServer(handler, httpLogger, undefined, undefined, deps.webSockets, refusals);
+    this.http1 = new HttpServer(handler, httpLogger, undefined, undefined, deps.webSockets, refusals, pool);
     this.http2 = new Transport({
       opener: noCalls,
       isUrgent: deps.isUrgent,

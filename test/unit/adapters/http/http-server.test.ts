@@ -1,5 +1,8 @@
+import { once } from 'node:events';
 import net from 'node:net';
 import type { AddressInfo } from 'node:net';
+import { buffer } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { HttpServer } from '#adapters/http/http-server.ts';
 import { text } from '#adapters/http/http-message.ts';
@@ -7,6 +10,8 @@ import type { HttpHandler } from '#adapters/http/http-message.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { waitFor } from '../../../support/wait-for.ts';
+
+const SHORT_POOL = { spareBytes: 0, noteGarbage: () => {} };
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -18,8 +23,9 @@ async function serve(
   logger: Logger = silentLogger,
   idleTimeoutMs = 60_000,
   headersTimeoutMs = 60_000,
+  pool?: ConstructorParameters<typeof HttpServer>[6],
 ): Promise<{ url: string; server: HttpServer }> {
-  const server = new HttpServer(handler, logger, idleTimeoutMs, headersTimeoutMs);
+  const server = new HttpServer(handler, logger, idleTimeoutMs, headersTimeoutMs, undefined, undefined, pool);
   const listener = net.createServer((socket) => server.accept(socket));
   await new Promise<void>((resolve) => listener.listen(0, '127.0.0.1', resolve));
   cleanups.push(
@@ -44,6 +50,76 @@ describe('HttpServer', () => {
     await waitFor(() => expect(received).toContain('next'), 2);
     socket.end();
     await expect.poll(() => server.connections).toBe(0);
+  });
+
+  it.each([
+    { spareBytes: 1, bytes: 1e6, connection: 'keep-alive' },
+    { spareBytes: 0, bytes: 100_000, connection: 'keep-alive' },
+    { spareBytes: 0, bytes: 1e6, connection: 'close' },
+  ])(
+    'with $spareBytes spare bytes, a body of $bytes bytes gets $connection',
+    async ({ spareBytes, bytes, connection }) => {
+      const echo: HttpHandler = async ({ body }) => text(200, String((await buffer(body)).length));
+      const { url } = await serve(echo, silentLogger, 60_000, 60_000, { spareBytes, noteGarbage: () => {} });
+      const response = await fetch(url, { method: 'POST', body: Buffer.alloc(bytes) });
+      expect([Number(await response.text()), response.headers.get('connection')]).toEqual([bytes, connection]);
+    },
+  );
+
+  it('refuses a long body at once in a shortage, counts it as garbage, and closes only after its end', async () => {
+    let garbageBytes = 0;
+    const pool = { spareBytes: 0, noteGarbage: (bytes: number) => void (garbageBytes += bytes) };
+    const { url } = await serve(() => text(429, 'refused'), silentLogger, 60_000, 60_000, pool);
+    const socket = net.connect(Number(new URL(url).port), '127.0.0.1');
+    socket.write('POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n');
+    let received = '';
+    socket.on('data', (chunk) => (received += chunk.toString()));
+    await waitFor(() => expect(received).toContain('refused'), 2);
+    socket.write(Buffer.alloc(1e6));
+    await once(socket, 'close');
+    expect(garbageBytes).toBe(1e6);
+  });
+
+  it.each(['POST', 'HEAD'])(
+    'refuses a %s in a shortage, and closes the connection if its body stalls',
+    async (method) => {
+      const { url } = await serve(() => text(429, 'refused'), silentLogger, 200, 60_000, SHORT_POOL);
+      const socket = net.connect(Number(new URL(url).port), '127.0.0.1');
+      socket.write(`${method} / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n`);
+      expect(Buffer.concat(await socket.toArray()).toString()).toMatch(/^HTTP\/1.1 429/);
+    },
+  );
+
+  it('does not run a request that is pipelined behind a closing response', async () => {
+    const methods: string[] = [];
+    const handler: HttpHandler = async ({ method, body }) => {
+      methods.push(method);
+      await buffer(body);
+      await sleep(50);
+      return text(200, 'done');
+    };
+    const { url } = await serve(handler, silentLogger, 60_000, 60_000, SHORT_POOL);
+    const socket = net.connect(Number(new URL(url).port), '127.0.0.1');
+    const post = `POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 200000\r\n\r\n${'x'.repeat(200_000)}`;
+    socket.write(`${post}DELETE / HTTP/1.1\r\nHost: a\r\n\r\n`);
+    await socket.toArray();
+    expect(methods).toEqual(['POST']);
+  });
+
+  it('keeps the connection of a streamed response that begins before the end of its request', async () => {
+    async function* body(): AsyncGenerator<string> {
+      yield 'error';
+    }
+    const { url } = await serve(
+      () => ({ status: 400, headers: {}, body: body() }),
+      silentLogger,
+      200,
+      60_000,
+      SHORT_POOL,
+    );
+    const socket = net.connect(Number(new URL(url).port), '127.0.0.1');
+    socket.write('POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n');
+    expect(Buffer.concat(await socket.toArray()).toString()).toContain('Connection: keep-alive');
   });
 
   it('reports progress within a long part, and sends the part as one chunk', async () => {
