@@ -79,9 +79,13 @@ export class LogAssembler {
     return this.#last;
   }
 
-  /** Whether addEntry would keep an entry with this index. */
+  /**
+   * Whether addEntry would keep an entry with this index. The records after a damage may begin beyond the start. Such
+   * entries are of no use: either a later record replaces them all, or the log has a gap.
+   */
   keeps(index: number): boolean {
-    return index > this.#start.index || this.#startProvisional;
+    const start = this.#start.index;
+    return this.#startProvisional || (index > start && Math.min(this.continuesFrom, index - 1) <= start);
   }
 
   /** Takes an entry that keeps() refused; its data is not needed. Returns what is wrong, if anything. */

@@ -190,6 +190,9 @@ class Reading {
     if (lastIndex < start.index) {
       throw new WalError(`WAL in ${dir} ends at index ${lastIndex}, before the stored state's index ${start.index}`);
     }
+    if (continuesFrom > start.index) {
+      throw new WalError(`WAL in ${dir} lacks entries ${start.index + 1} to ${continuesFrom}`);
+    }
     if (!this.#log.hasStart && this.#options.resume === undefined) {
       throw new WalError(`WAL in ${dir} begins at index ${start.index} and has no snapshot mark to start from`);
     }

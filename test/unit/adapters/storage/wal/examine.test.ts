@@ -76,6 +76,22 @@ test('zeros before the last write group are reported as damage, and the entries 
   }
 });
 
+test('a new leader may replace the first entries after the damage, and earlier ones too', () => {
+  const log = new WalBytes(1).head();
+  log.group().entries(21, 23, 2, 300).state(2, 20);
+  const damagedAt = log.offsets.at(-3) as number;
+  log.group().entries(24, 25, 2, 300).state(2, 21);
+  log.group().entries(23, 24, 3, 300).state(3, 22);
+  const { fs, tail, options } = examine((bytes, at) => {
+    bytes.fill(0).set(log.bytes);
+    return at === 0 ? undefined : bytes.fill(0, damagedAt + 50, damagedAt + 100);
+  });
+  expect([options.resume?.firstIndex, tail?.continuesFrom, tail?.lastIndex]).toEqual([24, 22, 24]);
+  const read = (from: number): string[] => readWal(fs, DIR, from, options).entries.map((e) => `${e.index}@${e.term}`);
+  expect([read(22), read(23), read(24)]).toEqual([['23@3', '24@3'], ['24@3'], []]);
+  expect(() => read(21)).toThrow('lacks entries 22 to 22');
+});
+
 test('zeros in the last write group count as a torn write', () => {
   const examined = examine((bytes, at) => (at === 1 ? bytes.fill(0, lastGroupAt, lastGroupAt + 100) : bytes));
   expect(examined).toMatchObject({ fault: undefined, isScrubbed: true, tail: { lastIndex: 2 * GROUPS - 1 } });
