@@ -202,6 +202,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     core('elections', ' || type === MessageType.MsgPreVote;\n    if (id', ';\n    if (id'),
   ),
   bug(
+    'refuses-a-pre-vote-in-an-earlier-term',
+    { 'two-to-one-in-a-later-term': 'no progress' },
+    core('elections', 'Math.max(state.term, message.term - 1)', 'state.term'),
+  ),
+  bug(
     'joins-beside-a-silent-voter',
     { 'joiner-and-a-silent-leader': 'incomplete leader' },
     check('mayMissLeader &&', 'false &&'),

@@ -313,6 +313,14 @@ const TWO_VOTERS: readonly Scope[] = [
     prefix: LED,
     budgets: { deliver: ANY, remove: 1, propose: 1, 'lose-disk': 1, timeout: 1, cut: 1 },
   },
+  {
+    name: 'two-to-one-in-a-later-term',
+    voters: 2,
+    // Only member 1 knows that its removal is committed. It has the longer log, and never campaigns again.
+    prefix: `${LED}; remove 1 at 1; propose 1; deliver 1 2; deliver 2 1; cut 1 2`,
+    budgets: { 'deliver 2 1': ANY, 'timeout 2': 2, cut: 2 },
+    healsAll: true,
+  },
 ];
 
 const OTHER_DEPARTURES: readonly Scope[] = [

@@ -103,7 +103,8 @@ export function onVoteRequest(state: RaftState, message: Message): void {
   if (!granted) learnChange(state, message);
   const response = newMessage(preVote ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp, message.from);
   // A granted pre-vote carries the requested term. A refusal carries this member's term, for the candidate to adopt.
-  response.term = granted ? message.term : state.term;
+  // A pre-candidate would drop one from before its own term, and a member that never campaigns may stay there for good.
+  response.term = granted ? message.term : Math.max(state.term, message.term - 1);
   response.reject = !granted;
   if (!granted) sendCommit(state, response);
   if (!granted && state.rejoining !== undefined) abstain(state, message, response);
@@ -115,11 +116,8 @@ export function onVoteRequest(state: RaftState, message: Message): void {
 }
 
 /** Marks a refusal as an abstention (two-voters.ts), unless the candidate evidently lacks a committed entry. */
-function abstain({ log, term }: RaftState, request: Message, response: Message): void {
-  if (request.index < log.committed) return;
-  response.context = ABSTENTION;
-  // A pre-candidate drops a response from before its own term, which this member may have forgotten.
-  response.term = Math.max(term, request.term - 1);
+function abstain({ log }: RaftState, request: Message, response: Message): void {
+  if (request.index >= log.committed) response.context = ABSTENTION;
 }
 
 /** Whether a vote request must be ignored because this member hears from a live leader. */
