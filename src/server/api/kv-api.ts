@@ -83,7 +83,7 @@ export class KvApi {
     this.#compactor = compactor;
     this.admission = new ReadAdmission(deps.jobs, pool, deps.clock);
     this.#pool = pool;
-    this.#largeWrites = new LargeWrites(pool);
+    this.#largeWrites = new LargeWrites(pool, () => deps.core.requestDeadlineMs());
     this.#shared = new SharedRanges(deps.store);
   }
 
