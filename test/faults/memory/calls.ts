@@ -94,13 +94,15 @@ export function inTurn(count: number, inFlight: number, each: (at: number) => Pr
 }
 
 /** Repeats a call that later steps depend on, until it succeeds. Each refusal still counts. */
-export async function insist({ record }: LoadContext, call: () => Promise<string>): Promise<void> {
+export async function insist({ record, hasProxy }: LoadContext, call: () => Promise<string>): Promise<void> {
   const endMs = performance.now() + RECOVERY_MS;
   for (;;) {
     const status = await call();
     record(status);
     if (status === OK) return;
-    if (status === DISCONNECTED || performance.now() > endMs) throw new Error(`a write never succeeded: ${status}`);
+    // A proxy keeps the client's connection if the member refuses one of its own.
+    const isLost = status === DISCONNECTED && !hasProxy;
+    if (isLost || performance.now() > endMs) throw new Error(`a write never succeeded: ${status}`);
     await sleep(RETRY_MS);
   }
 }
