@@ -165,8 +165,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     return this.scheduler.isStreaming;
   }
 
-  get hasLongResponse(): boolean {
-    return this.scheduler.hasLongResponse;
+  get longResponseBytes(): number {
+    return this.scheduler.longResponseBytes;
   }
 
   flush(): boolean {

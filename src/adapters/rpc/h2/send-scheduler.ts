@@ -35,9 +35,9 @@ export class SendScheduler {
   readonly #touched: QueuedSender[] = [];
   #long: QueuedSender | undefined;
 
-  /** Stays true until nothing of that response is queued. */
-  get hasLongResponse(): boolean {
-    return this.#long !== undefined;
+  /** 0 once nothing of that response is queued. */
+  get longResponseBytes(): number {
+    return this.#long === undefined ? 0 : sizeOf(this.#long);
   }
 
   get hasReady(): boolean {
@@ -58,8 +58,7 @@ export class SendScheduler {
     if (sender.isScheduled || !sender.canSend()) return;
     sender.isScheduled = true;
     this.#ready.push(sender);
-    const isLong = (sender.responseBytes ?? sender.backlogBytes) > READ_BYTES_MAX;
-    if (isLong && sender.isBidirectional !== true) this.#long = sender;
+    if (sizeOf(sender) > READ_BYTES_MAX && sender.isBidirectional !== true) this.#long = sender;
   }
 
   /** Writes until `hasCapacity` returns false, the window closes or no data is left. Returns the number of writes. */
@@ -79,4 +78,8 @@ export class SendScheduler {
     if (this.#long?.backlogBytes === 0) this.#long = undefined;
     return writes;
   }
+}
+
+function sizeOf({ responseBytes, backlogBytes }: QueuedSender): number {
+  return responseBytes ?? backlogBytes;
 }

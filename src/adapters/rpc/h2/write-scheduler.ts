@@ -6,7 +6,8 @@
  * every client that lists keys or catches up on a watch.
  *
  * Responses of many megabytes share the time equally with the others. Within a crowd of shorter ones, a list would
- * otherwise wait for the entire crowd before each of its chunks.
+ * otherwise wait for the entire crowd before each of its chunks. For the same reason, every other chunk of theirs goes
+ * to the shortest of them.
  *
  * Watch events get more chunks in a long iteration. Their volume follows the writes, so with a fixed number of chunks
  * the watchers of a busy member would fall ever further behind.
@@ -27,7 +28,8 @@ export interface ScheduledWriter {
   readonly hasChunk: boolean;
   /** Whether the last chunk had messages of a bidirectional stream, such as a watch. */
   readonly isStreaming: boolean;
-  readonly hasLongResponse: boolean;
+  /** The size of the queued response of many megabytes, or 0. */
+  readonly longResponseBytes: number;
   /** Writes control frames and small responses. Returns whether there was a small response since the last flush. */
   flush(): boolean;
   /** Writes one chunk. `isQuiet` means that no small calls are expected, so the chunk may be large. */
@@ -43,6 +45,7 @@ export class WriteScheduler {
   readonly #others = new Set<ScheduledWriter>();
   /** How much more time #long has had than #others, while both were waiting. */
   #longLeadMs = 0;
+  #isShortestsTurn = false;
   #isScheduled = false;
   #respondedMs = -Infinity;
   /** How long streaming writers may still send until the next iteration's writes. */
@@ -99,7 +102,7 @@ export class WriteScheduler {
 
   #enqueue(sender: ScheduledWriter): void {
     if (!sender.hasChunk || this.#long.has(sender) || this.#others.has(sender)) return;
-    (sender.hasLongResponse ? this.#long : this.#others).add(sender);
+    (sender.longResponseBytes > 0 ? this.#long : this.#others).add(sender);
   }
 
   #sendChunks(startMs: number, hasWaited: boolean): void {
@@ -110,7 +113,7 @@ export class WriteScheduler {
       const isShared = this.#long.size > 0 && this.#others.size > 0;
       const isLong = isShared ? this.#longLeadMs <= 0 : this.#long.size > 0;
       const queue = isLong ? this.#long : this.#others;
-      const [sender] = queue;
+      const [sender] = isLong ? [this.#nextLong()] : queue;
       if (sender === undefined) break;
       queue.delete(sender);
       if (sender.hasChunk) sender.sendChunk(isQuiet);
@@ -123,6 +126,14 @@ export class WriteScheduler {
     this.#sendStreams(this.#others);
     this.#sendStreams(this.#long);
     if (this.#hasWaiting) this.#schedule();
+  }
+
+  #nextLong(): ScheduledWriter | undefined {
+    let [next] = this.#long;
+    this.#isShortestsTurn = !this.#isShortestsTurn;
+    if (next === undefined || !this.#isShortestsTurn) return next;
+    for (const sender of this.#long) if (sender.longResponseBytes < next.longResponseBytes) next = sender;
+    return next;
   }
 
   /** Sends further chunks of streaming writers, round-robin, while they have time left. */

@@ -16,7 +16,7 @@ function setUp() {
     scheduler.add({
       isFlushDue: false,
       isStreaming: false,
-      hasLongResponse: name === 'list',
+      longResponseBytes: name === 'list' ? 6e6 : name.startsWith('huge') ? 1e8 : 0,
       get hasChunk() {
         return left > 0;
       },
@@ -48,6 +48,14 @@ describe('WriteScheduler', () => {
     for (const name of 'abcd') add(name, 1);
     add('list', 3);
     for (const expected of ['LIST', 'A', 'LIST', 'B', 'LIST', 'C', 'D', '']) expect(await iterate()).toBe(expected);
+  });
+
+  it('gives half of the turns to a list amid a crowd of longer ones', async () => {
+    const { add, iterate } = setUp();
+    for (const name of 'abcd') add(`huge-${name}`, 1);
+    add('list', 3);
+    for (const expected of ['LIST', 'HUGE-A', 'LIST', 'HUGE-B', 'LIST', 'HUGE-C', 'HUGE-D', ''])
+      expect(await iterate()).toBe(expected);
   });
 
   it('sends short responses first, and small chunks for a while after them', async () => {
