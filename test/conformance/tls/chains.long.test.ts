@@ -36,6 +36,10 @@ function isServed(socket: TLSSocket): Promise<boolean> {
   }).finally(() => socket.destroy());
 }
 
+function isServedOverTls12(port: number, files: Omit<Chain, 'title'>): Promise<boolean> {
+  return isServed(connect({ host, port, ...files, ciphers, maxVersion: 'TLSv1.2' }));
+}
+
 /** Whether a dialer sends its request to a server that presents the chain. */
 async function isDialled({ ca, cert, key }: Chain): Promise<boolean> {
   let hasRequest = false;
@@ -76,7 +80,9 @@ test.skipIf(lacks(ETCD))('listeners and dialers accept the same chains as etcd',
   for (const chain of CHAINS) {
     const { cert, key, title } = chain;
     const secureContext = createSecureContext({ cert, key, ciphers, ca: authority.cert });
-    const [etcd, listener] = await Promise.all(ports.map((port) => isServed(connect({ host, port, secureContext }))));
+    const [first, listener] = await Promise.all(ports.map((port) => isServed(connect({ host, port, secureContext }))));
+    // In TLS 1.3, OpenSSL withholds a certificate whose signature algorithm etcd does not list, even a trusted one.
+    const etcd = listener && !first ? await isServedOverTls12(ports[0]!, { cert, key, ca: authority.cert }) : first;
     const dialer = await isDialled(chain);
     if (listener !== etcd || dialer !== etcd)
       differences.push(`${title}: ${JSON.stringify({ etcd, listener, dialer })}`);
