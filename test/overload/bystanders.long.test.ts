@@ -68,6 +68,29 @@ test("a proxy spreads one client's puts over many connections, and can deliver n
   expect(loads.flatMap(({ errors }) => Array.from(errors))).toEqual([]);
 });
 
+test("under pressure, a proxy's blocked put is refused for the one on its other connection, and both stay open", async () => {
+  const rig = await start();
+  rig.shortage.noteProcessUse(0.85);
+  const blocked = Array.from({ length: 2 }, () => new Load(rig, largePuts, { isStalled: true }));
+  for (const load of blocked) void load.once(1);
+  await rig.loop.runFor(100);
+  const { served, slowestMs } = await call(rig, largePuts);
+  expect([served, rig.pool.refusals.count('memory')]).toEqual([1, 0]);
+  expect(slowestMs).toBeGreaterThan(2000);
+  expect(blocked.flatMap(({ errors }) => Array.from(errors))).toEqual(['etcdserver: too many requests']);
+});
+
+test('under pressure, a client that stops within a put and ignores a PING is disconnected', async () => {
+  const rig = await start();
+  rig.shortage.noteProcessUse(0.85);
+  const stopped = Array.from({ length: 2 }, () => new Load(rig, largePuts, { isStalled: true }));
+  for (const load of stopped) void load.once(1);
+  await rig.loop.runFor(100);
+  for (const { client } of stopped) client.isStopped = true;
+  expect((await call(rig, largePuts)).served).toBe(1);
+  expect(rig.pool.refusals.count('memory')).toBe(1);
+});
+
 test('a client that pauses within a burst of large puts loses none', async () => {
   const rig = await start();
   const load = await call(rig, largePuts);

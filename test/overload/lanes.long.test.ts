@@ -105,7 +105,10 @@ test.each(CASES)('with $lane $state, every other lane is served, and all permits
     expect(load.slowestMs).toBeLessThan(1000);
   }
   for (const { lagMs } of watchers) expect(lagMs).toBeLessThan(1000);
-  expect(rig.refusals.count('memory') > 0).toBe(state === 'stalled');
+  // The stalled uploaders acknowledge a PING, as a blocked proxy does, so they lose only their uploads.
+  const isUploading = lane === 'requests';
+  expect(rig.refusals.count('memory') > 0).toBe(state === 'stalled' && !isUploading);
+  if (isUploading) expect(rig.refusals.count('pending-requests') > 0).toBe(state === 'stalled');
   await expectAllReturned(rig);
 });
 

@@ -102,8 +102,8 @@ export function onVoteRequest(state: RaftState, message: Message): void {
   const granted = free && state.log.isUpToDate(message.index, message.logTerm) && mayVote && reachesFloor;
   if (!granted) learnChange(state, message);
   const response = newMessage(preVote ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp, message.from);
-  // A granted pre-vote carries the requested term. A refusal carries this member's term, for the candidate to adopt.
-  // A pre-candidate would drop one from before its own term, and a member that never campaigns may stay there for good.
+  // A granted pre-vote carries the requested term. A refusal carries this member's term, for the candidate to adopt,
+  // but at least the pre-candidate's own. It would drop an earlier one, and a member that never campaigns may stay there.
   response.term = granted ? message.term : Math.max(state.term, message.term - 1);
   response.reject = !granted;
   if (!granted) sendCommit(state, response);

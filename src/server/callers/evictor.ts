@@ -26,6 +26,11 @@ export interface Holder {
   /** The share of the time since the last call for which the server, and not the client, held up the connection. */
   takeDelayShare?(): number;
   visitOwed(visit: OwedVisitor): void;
+  /**
+   * Replaces the eviction of a proxy, whose uploads may be blocked by those that wait on its other connections.
+   * Returns whether it has refused any.
+   */
+  refuseUploads?(): boolean;
   /** Releases everything at once. */
   evict(): void;
 }
@@ -35,6 +40,7 @@ export interface WatchedPool {
   readonly lanes: readonly Lane[];
   readonly standing: Lane;
   readonly calls: Lane;
+  readonly requests: Lane;
   readonly longReads: Lane;
   readonly spareBytes: number;
   readonly usedBytes: number;
@@ -197,6 +203,7 @@ export class Evictor {
       excessBytes -= bytes;
       const isNeeded = isExhausted || (isRecalled && stalledMs >= WAIT_MS);
       if (!isNeeded && (blockingMs < WAIT_MS || !othersWait(demand, lane, holder))) continue;
+      if (lane === this.#pool.requests && holder.refuseUploads?.() === true) continue;
       const reason = isNeeded ? 'memory is exhausted' : 'another client has waited for the memory';
       this.#pool.refusals.record('memory', { remote: holder.remote, bytes, reason });
       holder.evict();

@@ -30,6 +30,7 @@ export class BlockedUploads {
   #lastStreamId = 0;
   #probe: 'none' | 'sent' | 'acknowledged' = 'none';
   #silentChecks = 0;
+  #wasSuspected = false;
   /** Set exactly while #granted is not empty. */
   #cancelCheck: (() => void) | undefined;
 
@@ -40,6 +41,11 @@ export class BlockedUploads {
   /** Whether the peer responds while its uploads are silent, so that they will soon be unblocked. */
   get isSuspected(): boolean {
     return this.#probe === 'acknowledged';
+  }
+
+  /** Stays set, because a proxy may deliver a few bytes between two blockages. */
+  get wasSuspected(): boolean {
+    return this.#wasSuspected;
   }
 
   noteGranted(streamId: number): void {
@@ -62,7 +68,9 @@ export class BlockedUploads {
   }
 
   notePingAck(payload: Buffer): void {
-    if (this.#probe === 'sent' && payload.equals(PROBE_PAYLOAD)) this.#probe = 'acknowledged';
+    if (this.#probe !== 'sent' || !payload.equals(PROBE_PAYLOAD)) return;
+    this.#probe = 'acknowledged';
+    this.#wasSuspected = true;
   }
 
   #restart(): void {

@@ -258,9 +258,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
       sendPing: (payload) => this.sendPing(payload),
       unblock: () => {
         this.#lastRefusedId = this.#lastStreamId;
-        const refused = this.pool.unblockUploads(this.connection);
-        for (let i = 0; i < refused; i++)
-          this.refused('pending-requests', 'no memory for a request that blocks others');
+        this.#noteBlockingRequests(this.pool.unblockUploads(this.connection));
       },
     });
     this.#uploads.noteGranted(streamId);
@@ -286,6 +284,18 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.#lastRefusedId = Math.max(this.#lastRefusedId, streamId);
     this.refused('pending-requests', 'no memory for the request');
     return false;
+  }
+
+  refuseUploads(): boolean {
+    if (this.#uploads?.wasSuspected !== true) return false;
+    this.#lastRefusedId = this.#lastStreamId;
+    const refused = this.#streams.all().filter((stream) => stream.refuseUpload?.() === true).length;
+    this.#noteBlockingRequests(refused);
+    return refused > 0;
+  }
+
+  #noteBlockingRequests(refused: number): void {
+    for (let i = 0; i < refused; i++) this.refused('pending-requests', 'no memory for a request that blocks others');
   }
 
   evict(): void {

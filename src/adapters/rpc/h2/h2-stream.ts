@@ -117,6 +117,15 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     this.#outbound?.visitOwed(visit);
   }
 
+  refuseUpload(): boolean {
+    if (this.#upload === undefined || this.#isRemoteClosed || this.#input().missingBytes === 0) return false;
+    this.#refuse();
+    // The status may wait behind unread responses.
+    this.#endUpload();
+    this.#account();
+    return true;
+  }
+
   // ---- Frames from the client ----
 
   data(buf: Buffer, start: number, end: number, frameBytes: number, isEnd: boolean): boolean {
