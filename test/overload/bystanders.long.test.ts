@@ -80,6 +80,18 @@ test("under pressure, a proxy's blocked put is refused for the one on its other 
   expect(blocked.flatMap(({ errors }) => Array.from(errors))).toEqual(['etcdserver: too many requests']);
 });
 
+test('a blocked proxy also loses the puts whose end it withholds', async () => {
+  const rig = await start();
+  const proxy = new Load(rig, largePuts, { isProxy: true, endDelayMs: 60_000 });
+  void proxy.once(30);
+  await rig.loop.runFor(3000);
+  rig.shortage.noteProcessUse(0.85);
+  expect((await call(rig, largePuts)).served).toBe(1);
+  await rig.loop.runFor(3000);
+  expect([rig.pool.requests.usedBytes, rig.pool.refusals.count('memory')]).toEqual([0, 0]);
+  expect([...proxy.errors]).toEqual(['etcdserver: too many requests']);
+});
+
 test('under pressure, a client that stops within a put and ignores a PING is disconnected', async () => {
   const rig = await start();
   rig.shortage.noteProcessUse(0.85);

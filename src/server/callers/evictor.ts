@@ -28,7 +28,7 @@ export interface Holder {
   visitOwed(visit: OwedVisitor): void;
   /**
    * Replaces the eviction of a proxy, whose uploads may be blocked by those that wait on its other connections.
-   * Returns whether it has refused any.
+   * Returns whether it then owes nothing of the lane `requests`.
    */
   refuseUploads?(): boolean;
   /** Releases everything at once. */

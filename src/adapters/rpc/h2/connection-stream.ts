@@ -22,7 +22,7 @@ export interface ConnectionStream {
   readonly isWaitingForMemory: boolean;
   /** See Holder. */
   visitOwed(visit: OwedVisitor): void;
-  /** Ends the call if a large request of it is incomplete, and releases that permit. Returns whether it did. */
+  /** Refuses the call if its client has not finished sending a large request. Returns whether it did. */
   refuseUpload?(): boolean;
   /** Returns false when the client sent more than its window allows. `frameBytes` counts padding too. */
   data(buf: Buffer, start: number, end: number, frameBytes: number, isEnd: boolean): boolean;

@@ -291,7 +291,10 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.#lastRefusedId = this.#lastStreamId;
     const refused = this.#streams.all().filter((stream) => stream.refuseUpload?.() === true).length;
     this.#noteBlockingRequests(refused);
-    return refused > 0;
+    // A stream keeps its permit while its status waits behind unread responses.
+    let owedBytes = 0;
+    this.visitOwed((lane, bytes) => (owedBytes += lane === this.pool.requests ? bytes : 0));
+    return owedBytes === 0;
   }
 
   #noteBlockingRequests(refused: number): void {

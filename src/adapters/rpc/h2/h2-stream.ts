@@ -118,11 +118,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   }
 
   refuseUpload(): boolean {
-    if (this.#upload === undefined || this.#isRemoteClosed || this.#input().missingBytes === 0) return false;
+    if (this.#upload === undefined || this.#isRemoteClosed || this.#isEnding) return false;
     this.#refuse();
-    // The status may wait behind unread responses.
-    this.#endUpload();
-    this.#account();
     return true;
   }
 
