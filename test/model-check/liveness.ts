@@ -120,8 +120,7 @@ class Healing {
       this.#leaving.set(member, since);
       if (round === since) continue;
       for (const { id } of informed) this.#refusals.add(`${id} ${member}`);
-      const knowsLeader = (view.response.progress?.leadership?.leader ?? 0n) !== 0n;
-      const isNeeded = view.isLeader || !(knowsLeader || informed.some(({ id }) => id !== view.id));
+      const isNeeded = view.isLeader || informed.every(({ id }) => id === view.id);
       if (isNeeded && round < since + LEAVE_ROUNDS) continue;
       this.#exited.push(view);
       this.#up.delete(member);

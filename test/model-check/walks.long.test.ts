@@ -26,6 +26,11 @@ test('the voter with the longest log learns of a committed change from a vote re
   expect(output).toContain('healed: serves 1;');
 });
 
+test('a removed member stays while a new leader does not know that the removal is committed', TIMEOUT, async () => {
+  const { output } = await modelCheck(TIMEOUT, '--walks=1', '--from=211173275');
+  expect(output).toContain('healed: serves 1;');
+});
+
 test.each([
   ['acknowledges-while-rejoining', /different entries|incomplete leader/],
   ['never-counts-an-abstention', /no progress/],

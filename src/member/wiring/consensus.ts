@@ -1,7 +1,6 @@
 /** Step 1 of building a member: Raft over the recovered log, the peer transport and the membership. */
 import { SeededRandom } from '#core/base/random.ts';
 import type { Raft } from '#core/raft/raft.ts';
-import { NONE } from '#core/raft/types.ts';
 import { LeaderlessLog } from '#server/background/leaderless-log.ts';
 import { ApplyLoop } from '#server/state/apply-loop.ts';
 import { SlowDiskDetector } from '#server/disk/slow-disk-detector.ts';
@@ -156,7 +155,6 @@ function makeMembership(
     logger: logger.child('membership'),
     applyToRaft: (change) => node.applyConfChange(change),
     isLeader: () => node.isLeader,
-    knowsLeader: () => node.leader !== NONE,
     leaveMs: 10 * config.electionMs,
     onRemoved: onRemoved ?? (() => {}),
     initial: applied.confState,

@@ -17,7 +17,6 @@ export interface MembershipDeps {
   readonly logger: Logger;
   readonly applyToRaft: (change: ConfChange) => ConfState;
   readonly isLeader: () => boolean;
-  readonly knowsLeader: () => boolean;
   /** The longest that a removed member keeps running while the others may still need it. */
   readonly leaveMs: number;
   readonly onRemoved: () => void;
@@ -31,8 +30,10 @@ export interface MembershipDeps {
   readonly forcedOut: ReadonlySet<bigint>;
 }
 
-/** How often a removed member checks whether it may exit. The first wait lets responses and the commit index go out. */
-const LEAVE_POLL_MS = 1000;
+/** The least that a removed member keeps running, so that its responses and the commit index go out. */
+const LEAVE_DELAY_MS = 1000;
+/** How often it then checks whether it may exit. */
+const LEAVE_POLL_MS = 100;
 /** How long a removed member stays a peer. If it is the leader, it needs responses to choose a successor. */
 const PEER_REMOVAL_DELAY_MS = 1000;
 
@@ -108,24 +109,23 @@ export class Membership {
     if (this.#cancelLeaving !== undefined) return;
     const { clock, logger, leaveMs } = this.#deps;
     logger.warn('this member was removed from the cluster');
-    this.#awaitLeaving(clock.monotonicMs() + leaveMs);
+    this.#awaitLeaving(LEAVE_DELAY_MS, clock.monotonicMs() + leaveMs);
   }
 
-  #awaitLeaving(untilMs: number): void {
+  #awaitLeaving(waitMs: number, untilMs: number): void {
     const { clock, onRemoved } = this.#deps;
-    this.#cancelLeaving = clock.after(LEAVE_POLL_MS, () => {
-      if (this.#isNeeded && clock.monotonicMs() < untilMs) this.#awaitLeaving(untilMs);
+    this.#cancelLeaving = clock.after(waitMs, () => {
+      if (this.#isNeeded && clock.monotonicMs() < untilMs) this.#awaitLeaving(LEAVE_POLL_MS, untilMs);
       else onRemoved();
     });
   }
 
   /**
-   * A leader must transfer leadership first. Without a leader, the others may not know that the removal is committed,
-   * and the remaining one of two voters could never be elected without this member's vote.
+   * A leader must transfer leadership first. Until a peer reports the removal, none may know that it is committed, not
+   * even a new leader. They then still count this member in their quorum.
    */
   get #isNeeded(): boolean {
-    const { isLeader, knowsLeader } = this.#deps;
-    return isLeader() || !(knowsLeader() || this.#isRemovalKnown);
+    return this.#deps.isLeader() || !this.#isRemovalKnown;
   }
 
   #applyChange({ kind, member }: MemberChange): void {

@@ -47,7 +47,6 @@ function setUp(ids: bigint[], contacts: Member[] = [], forcedOut: bigint[] = [])
     /** What Raft was given, by node id. */
     inRaft: [] as bigint[],
     isLeader: false,
-    knowsLeader: true,
     left: 0,
   };
   let configuration: Configuration = configurationFrom({
@@ -76,7 +75,6 @@ function setUp(ids: bigint[], contacts: Member[] = [], forcedOut: bigint[] = [])
       return confStateOf(configuration);
     },
     isLeader: () => state.isLeader,
-    knowsLeader: () => state.knowsLeader,
     leaveMs: 3000,
     onRemoved: () => void state.left++,
     initial: confStateOf(configuration),
@@ -211,6 +209,7 @@ describe('a member that applies its own removal', () => {
     const transferring = setUp([1n, 2n]);
     transferring.state.isLeader = true;
     transferring.membership.apply(removal(SELF));
+    transferring.membership.leave();
     transferring.clock.advance(1500);
     transferring.state.isLeader = false;
     expect(transferring.state.left).toBe(0);
@@ -220,22 +219,21 @@ describe('a member that applies its own removal', () => {
     const stuck = setUp([1n, 2n]);
     stuck.state.isLeader = true;
     stuck.membership.apply(removal(SELF));
+    stuck.membership.leave();
     stuck.clock.advance(3000);
     expect(stuck.state.left).toBe(1);
   });
 
-  test('keeps voting until the others have a leader or confirm its removal, for at most 3 s', () => {
+  test('keeps voting until a peer confirms its removal, for at most 3 s', () => {
     const leftAfter = (meanwhile: (one: ReturnType<typeof setUp>) => void): boolean[] => {
       const one = setUp([1n, 2n]);
-      one.state.knowsLeader = false;
       one.membership.apply(removal(SELF));
-      return [1500, 500, 1000].map((ms, at) => {
+      return [1500, 100, 1400].map((ms, at) => {
         one.clock.advance(ms);
         if (at === 0) meanwhile(one);
         return one.state.left > 0;
       });
     };
-    expect(leftAfter(({ state }) => (state.knowsLeader = true))).toEqual([false, true, true]);
     expect(leftAfter(({ membership }) => membership.leave())).toEqual([false, true, true]);
     expect(leftAfter(() => {})).toEqual([false, false, true]);
   });
