@@ -6,7 +6,7 @@ import { encodePutRequest, encodeRangeRequest, encodeWatchRequest } from '#core/
 import { KVService, WatchService } from '#core/gen/services.ts';
 import { DISCONNECTED, frame, type GrpcConnection, OK, type Pace, RETRY_MS } from './clients.ts';
 import { RECOVERY_MS } from './cluster.ts';
-import type { GatewayLoad } from './gateway-thread.ts';
+import type { GatewayLoad } from './gateway-process.ts';
 
 export const PUT: string = KVService.methods.Put.path;
 export const RANGE: string = KVService.methods.Range.path;

@@ -1,8 +1,7 @@
 /** The calls that ordinary clients make beside the load, and whose time a round judges. */
-import { once } from 'node:events';
-import { Worker } from 'node:worker_threads';
 import type { ClusterMember } from '../../support/test-cluster.ts';
 import { getOf, listOf, PUT, putOf, RANGE } from './calls.ts';
+import { startClients } from './client-process.ts';
 
 interface Call {
   readonly path: string;
@@ -21,7 +20,7 @@ export interface Probe extends Call {
   readonly pauseMs: number;
 }
 
-export interface ProbeThreadData {
+export interface ProbeInput {
   readonly probes: readonly Probe[];
   /** Establishes a connection. */
   readonly greeting: Call;
@@ -33,6 +32,8 @@ export interface ProbeReport extends Pick<Probe, 'name' | 'member' | 'isSmall' |
   /** Undefined while the call is in progress. */
   readonly status: string | undefined;
 }
+
+export type ProbeMessage = 'connected' | ProbeReport;
 
 const GET = { name: 'get', path: RANGE, request: getOf('probe'), isSmall: true, pauseMs: 200 };
 const SMALL_PUT = { name: 'put', path: PUT, request: putOf('probe', 100), isSmall: true, pauseMs: 200 };
@@ -63,15 +64,19 @@ export async function startProbes(
   ca: string | undefined,
   onReport: (report: ProbeReport) => void,
 ): Promise<RunningProbes> {
-  const workerData: ProbeThreadData = { probes, greeting: GET, ca };
-  const thread = new Worker(new URL('probe-thread.ts', import.meta.url), { workerData });
-  await once(thread, 'message');
-  thread.on('message', onReport);
+  const input: ProbeInput = { probes, greeting: GET, ca };
+  const connected = Promise.withResolvers<void>();
+  const { ended, finish, close } = startClients(
+    new URL('probe-process.ts', import.meta.url),
+    input,
+    (message: ProbeMessage) => (message === 'connected' ? connected.resolve() : onReport(message)),
+  );
+  await Promise.race([connected.promise, ended]);
   return {
     finish: () => {
-      thread.postMessage('end', []);
-      return once(thread, 'exit');
+      finish();
+      return ended;
     },
-    close: () => void thread.terminate(),
+    close,
   };
 }

@@ -1,9 +1,7 @@
 /** Runs a plan's loads on one cluster, and records what happens to its members and its clients. */
-import { once } from 'node:events';
 import { totalmem } from 'node:os';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Worker } from 'node:worker_threads';
 import { SeededRandom } from '#core/base/random.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { MemoryUse } from '../../../bench/servers/control-group.ts';
@@ -11,6 +9,7 @@ import { pick } from '../../support/pick.ts';
 import type { ClusterMember } from '../../support/test-cluster.ts';
 import { eventually } from '../../support/until.ts';
 import type { LoadContext } from './calls.ts';
+import { startClients } from './client-process.ts';
 import { DISCONNECTED, GrpcConnection, OK, sendAndFreeze, TIMED_OUT } from './clients.ts';
 import { MIB, RECOVERY_MS } from './cluster.ts';
 import { compactRepeatedly } from './compactions.ts';
@@ -213,10 +212,11 @@ export class Trial {
       connect: (pace) => this.#own(() => new GrpcConnection(target, pace)),
       freezeGateway: (path, body) => this.#own(() => sendAndFreeze(direct, path, body)).responded,
       loadGateway: async (load) => {
-        const workerData = { ...load, url: route?.gatewayUrl ?? direct.url, ca: this.#stage.tls?.authority.cert };
-        const thread = new Worker(new URL('gateway-thread.ts', import.meta.url), { workerData }).on('message', record);
-        this.#own(() => ({ hurry: () => thread.postMessage('end', []), close: () => void thread.terminate() }));
-        await once(thread, 'exit');
+        const input = { ...load, url: route?.gatewayUrl ?? direct.url, ca: this.#stage.tls?.authority.cert };
+        await this.#own(() => {
+          const clients = startClients(new URL('gateway-process.ts', import.meta.url), input, record);
+          return { ...clients, hurry: clients.finish };
+        }).ended;
       },
     };
   }
