@@ -30,6 +30,15 @@ async function memberWith(keys: number, bytes: number): Promise<Rig> {
   return rig;
 }
 
+/** Two stalled uploads, which leave no memory for a third. */
+async function stallPutsUnderPressure(rig: Rig): Promise<Load[]> {
+  rig.shortage.noteProcessUse(0.85);
+  const loads = Array.from({ length: 2 }, () => new Load(rig, largePuts, { isStalled: true }));
+  for (const load of loads) void load.once(1);
+  await rig.loop.runFor(100);
+  return loads;
+}
+
 async function expectWatchServed(rig: Rig): Promise<void> {
   const watcher = new Watcher(rig);
   await call(rig, puts('lease', 300));
@@ -70,10 +79,7 @@ test("a proxy spreads one client's puts over many connections, and can deliver n
 
 test("under pressure, a proxy's blocked put is refused for the one on its other connection, and both stay open", async () => {
   const rig = await start();
-  rig.shortage.noteProcessUse(0.85);
-  const blocked = Array.from({ length: 2 }, () => new Load(rig, largePuts, { isStalled: true }));
-  for (const load of blocked) void load.once(1);
-  await rig.loop.runFor(100);
+  const blocked = await stallPutsUnderPressure(rig);
   const { served, slowestMs } = await call(rig, largePuts);
   expect([served, rig.pool.refusals.count('memory')]).toEqual([1, 0]);
   expect(slowestMs).toBeGreaterThan(2000);
@@ -94,10 +100,7 @@ test('a blocked proxy also loses the puts whose end it withholds', async () => {
 
 test('under pressure, a client that stops within a put and ignores a PING is disconnected', async () => {
   const rig = await start();
-  rig.shortage.noteProcessUse(0.85);
-  const stopped = Array.from({ length: 2 }, () => new Load(rig, largePuts, { isStalled: true }));
-  for (const load of stopped) void load.once(1);
-  await rig.loop.runFor(100);
+  const stopped = await stallPutsUnderPressure(rig);
   for (const { client } of stopped) client.isStopped = true;
   expect((await call(rig, largePuts)).served).toBe(1);
   expect(rig.pool.refusals.count('memory')).toBe(1);
