@@ -91,6 +91,8 @@ describe.skipIf(lacks(ETCD))('a cluster downgrade', () => {
     expect(removed).toMatchObject({ code: 0 });
     await ours.server.exited();
     await cluster.drop(ours);
+    // etcd refuses a removed leader's transfer, and its election fails the reads that are pending.
+    expect(await cluster.leader()).toBe(etcd);
     const { kvs } = await etcd.client.range({ key: 'kept' });
     expect(kvs.map(({ value }) => text(value))).toEqual(['x']);
   });

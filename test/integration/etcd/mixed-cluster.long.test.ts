@@ -127,6 +127,7 @@ describe.skipIf(lacks(ETCD))('one etcd member and two quorate members', () => {
     expect(removed).toMatchObject({ code: 0 });
     await ours.server.exited();
     await cluster.drop(ours);
+    await cluster.leader();
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 });
