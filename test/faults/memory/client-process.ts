@@ -1,6 +1,6 @@
 /**
- * Runs clients in a process of their own. A worker thread would do, but one that ends with open HTTP/2 or TLS connections
- * can spin forever in Node's cleanup.
+ * Runs clients in a process of their own. A worker thread would do, but one that ends with open connections can spin
+ * forever in Node's cleanup.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

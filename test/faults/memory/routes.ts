@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { Worker } from 'node:worker_threads';
 import { freePorts } from '../../support/free-port.ts';
 import { type Need, program } from '../../support/needs.ts';
 import type { ClusterMember } from '../../support/test-cluster.ts';
 import { eventually } from '../../support/until.ts';
+import { startClients } from './client-process.ts';
 import type { Plan } from './plan.ts';
 import type { Stage } from './stage.ts';
 
@@ -60,10 +60,11 @@ export async function withRoutes(
 }
 
 async function openLinks(targets: number[], defer: Defer): Promise<number[]> {
-  const thread = new Worker(new URL('link-thread.ts', import.meta.url), { workerData: targets });
-  defer(() => thread.terminate());
-  const [ports] = (await once(thread, 'message')) as [number[]];
-  return ports;
+  const opened = Promise.withResolvers<number[]>();
+  const { ended, close } = startClients(new URL('link-process.ts', import.meta.url), targets, opened.resolve);
+  defer(close);
+  await Promise.race([opened.promise, ended]);
+  return opened.promise;
 }
 
 async function startProxy(targets: number[], { tls, logDir }: Stage, defer: Defer): Promise<number[]> {
