@@ -36,6 +36,11 @@ const CALL_RESERVE_FLOORS = 4;
  * They return it soon, and a burst of large writes would otherwise have small ones refused.
  */
 const CALL_OVERDRAFT_SHARE = 1 / 4;
+/**
+ * A long response may overdraw the pool by up to this share of it, for data on its way to other clients. That amount
+ * changes from moment to moment, and would otherwise decide whether the response is refused.
+ */
+const RESPONSE_OVERDRAFT_SHARE = 1 / 8;
 /** However full the pool is, one response of this many floors can be built. */
 const RESPONSE_FLOORS_MIN = 3;
 /**
@@ -164,7 +169,9 @@ export class MemoryPool implements LaneOwner {
 
   /** The largest response that can be built whole, once the lanes that wait have retreated to their floors. */
   get responseBytesMax(): number {
-    return Math.floor(this.#wholeBytesMax(this.#returnableBytes));
+    const passingBytes = this.writeBuffers.bytes + this.spareWriteBuffers.bytes + this.#outsideBytes;
+    const overdraftBytes = Math.min(passingBytes, this.#sizeBytes * RESPONSE_OVERDRAFT_SHARE * this.#lentShare);
+    return Math.floor(this.#wholeBytesMax(this.#returnableBytes + overdraftBytes));
   }
 
   /** What a long response needs while only the other lanes keep it waiting. They stop borrowing that much. */
@@ -308,7 +315,7 @@ export class MemoryPool implements LaneOwner {
     // If the others have nothing left to return, a wait would never end. The read checks responseBytesMax itself.
     // A crowd keeps its lane up to one permit above the floor.
     const unreturnedBytes = this.floorBytes + Math.min(this.#borrowedBy(this.chunks), READ_BYTES_MAX);
-    return bytes + unreturnedBytes >= this.responseBytesMax ? Infinity : bytes;
+    return bytes + unreturnedBytes >= this.#wholeBytesMax(this.#returnableBytes) ? Infinity : bytes;
   }
 
   changed(byBytes: number): void {

@@ -156,6 +156,27 @@ test('crowds that keep `reads` and `chunks` at their floors neither shrink nor s
   expect([pool.responseBytesMax, granted]).toEqual([70 * MIB, ['long']]);
 });
 
+test.for<[string, (pool: MemoryPool, bytes: number) => void]>([
+  ['write buffers', (pool, bytes) => pool.writeBuffers.resize(bytes)],
+  ['spare write buffers', (pool, bytes) => pool.spareWriteBuffers.resize(bytes)],
+  ['socket buffers', (pool, bytes) => pool.noteProcessUse(0, bytes)],
+])('%s up to an eighth of the pool neither shrink nor starve the largest response', ([, hold]) => {
+  const { clock, pool, granted, wait } = rig();
+  pool.standing.charge(2 * MIB);
+  hold(pool, 30 * MIB);
+  expect(pool.responseBytesMax).toBe(50 * MIB);
+  hold(pool, 10 * MIB);
+  wait(pool.longReads, 70, 'long');
+  clock.advance(0);
+  expect([pool.responseBytesMax, granted]).toEqual([70 * MIB, ['long']]);
+});
+
+test('under pressure, the largest response overdraws the pool less', () => {
+  const { pool } = rig();
+  pool.noteProcessUse(0.9, 10 * MIB);
+  expect(pool.responseBytesMax).toBe(61.25 * MIB);
+});
+
 test('with the calls full, only connections above an equal share are refused', () => {
   const { pool, fill } = rig();
   for (let i = 0; i < 8; i++) pool.evictor.join({ connection: i, movedBytes: 0, visitOwed() {}, evict() {} });
