@@ -25,6 +25,8 @@ export interface LoadContext {
   readonly hasProxy: boolean;
   /** A load without an end of its own then starts no more calls. The round awaits those in progress. */
   readonly isOver: () => boolean;
+  /** Whether a control has served fewer calls of this load than the build that it is compared with. */
+  readonly isBehind: () => boolean;
   /** All connect to the same member. The round closes the connections. */
   readonly connect: (pace?: Pace) => GrpcConnection;
   readonly loadGateway: (load: GatewayLoad) => Promise<void>;

@@ -37,7 +37,9 @@ export const DATA: readonly Keys[] = [
 function watched(context: LoadContext, prefix: string, watchers: number, pace: Pace): Promise<void> {
   for (let i = 0; i < watchers; i++)
     void context.connect(pace).call(WATCH, watchOf(prefix), { isOpen: true }).then(context.record);
-  return callers(context, 1, 4, PUT, putOf(`${prefix}key`, pick(context.random, [1000, 30_000, 1e6])));
+  // Each write leaves work for every watcher, so a control with slower writes would get a lighter load.
+  const writing = { ...context, isOver: () => context.isOver() && !context.isBehind() };
+  return callers(writing, 1, 4, PUT, putOf(`${prefix}key`, pick(context.random, [1000, 30_000, 1e6])));
 }
 
 /**

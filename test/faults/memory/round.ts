@@ -9,8 +9,8 @@ import type { FaultType, Round } from '../campaign.ts';
 import { type Direction, type Plan, planOf } from './plan.ts';
 import { HAPROXY } from './routes.ts';
 import { FillError, withStage } from './stage.ts';
-import { Trial, type TrialOptions } from './trial.ts';
-import { type Control, type Expectation, judge, type Outcome } from './verdict.ts';
+import { Trial, type TrialOptions, type TrialOutcome } from './trial.ts';
+import { type Control, type Expectation, judge } from './verdict.ts';
 
 const CONTROL_RELEASES = ['0.5.0', '0.6.0'] as const;
 
@@ -50,7 +50,7 @@ export class MemoryFaults implements FaultType {
     const controls = [...this.#controls]
       // The library that slows a disk has no effect on etcd.
       .filter(([, { kind }]) => kind !== 'etcd' || !plan.conditions.includes('slow-disk'))
-      .map(([name, command]) => this.#controlOf(round, plan, name, command));
+      .map(([name, command]) => this.#controlOf(round, plan, name, command, outcome));
     const { result, reasons } = await judge(outcome, expected, controls);
     const report = [headline, ...reasons].join('\n    ');
     if (result === 'failed') throw new Error(report);
@@ -63,11 +63,11 @@ export class MemoryFaults implements FaultType {
     return `rounds with every call served and no slow probe: ${this.#served}; excused by the controls: ${this.#excused}`;
   }
 
-  #controlOf(round: Round, plan: Plan, name: string, command: Command): Control {
+  #controlOf(round: Round, plan: Plan, name: string, command: Command, { counts: goals }: TrialOutcome): Control {
     const note = (what: string): void => round.note(`${name}: ${what}`);
     const run: Control['run'] = async (isExcuse) => {
       try {
-        return await this.#try(plan, command, join(round.directory, name), { isControl: true, isExcuse, note });
+        return await this.#try(plan, command, join(round.directory, name), { isControl: true, isExcuse, goals, note });
       } catch (error) {
         // A control that cannot start excuses nothing.
         if (!(error instanceof FillError)) throw error;
@@ -77,7 +77,7 @@ export class MemoryFaults implements FaultType {
     return { name, run };
   }
 
-  #try(plan: Plan, command: Command, logDir: string, options: Omit<TrialOptions, 'loadMs'>): Promise<Outcome> {
+  #try(plan: Plan, command: Command, logDir: string, options: Omit<TrialOptions, 'loadMs'>): Promise<TrialOutcome> {
     const { loadMs } = this.#options;
     return withStage(plan, command, logDir, (stage) => new Trial(plan, stage, { ...options, loadMs }).run());
   }

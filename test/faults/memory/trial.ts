@@ -39,7 +39,14 @@ export interface TrialOptions {
   readonly isControl: boolean;
   /** It also ends once this holds. */
   readonly isExcuse?: (probes: ProbeTimes) => boolean;
+  /** For a control: the counts of the build's trial. */
+  readonly goals?: ReadonlyMap<string, number>;
   readonly note: (what: string) => void;
+}
+
+export interface TrialOutcome extends Outcome {
+  /** By load and status. */
+  readonly counts: ReadonlyMap<string, number>;
 }
 
 interface Client {
@@ -77,7 +84,7 @@ export class Trial {
     this.#random = new SeededRandom(plan.seed);
   }
 
-  async run(): Promise<Outcome> {
+  async run(): Promise<TrialOutcome> {
     const { cluster } = this.#stage;
     const { isControl, note } = this.#options;
     const leader = await cluster.leader(RECOVERY_MS);
@@ -98,6 +105,7 @@ export class Trial {
       violations: [...this.#violations],
       unserved: Array.from(this.#unserved, (what) => `${this.#counts.get(what)} × ${what}`),
       probes: this.#probes,
+      counts: this.#counts,
       figures: `peak ${this.#peak}; ${timesText(this.#probes)}; the clients stood still for up to ${Math.round(delays.max / 1e6)} ms`,
     };
   }
@@ -203,12 +211,15 @@ export class Trial {
       if (ENDED_BY_SNAPSHOT.test(status) && !this.#options.isControl) this.#installing.add(member.name);
       else this.#record(name, status, REFUSAL.test(status) || status === DISCONNECTED || status === TIMED_OUT);
     };
+    const served = `${name}: ${OK}`;
+    const goal = this.#options.goals?.get(served) ?? 0;
     return {
       random: new SeededRandom(this.#random.uint32()),
       memoryMib: this.#plan.memoryMib,
       hasProxy: this.#has('proxy'),
       record,
       isOver: () => this.#phase !== 'loading',
+      isBehind: () => this.#phase !== 'closed' && (this.#counts.get(served) ?? 0) < goal,
       connect: (pace) => this.#own(() => new GrpcConnection(target, pace)),
       freezeGateway: (path, body) => this.#own(() => sendAndFreeze(direct, path, body)).responded,
       loadGateway: async (load) => {

@@ -39,6 +39,15 @@ test('a control that dies or sheds the load fails nothing', async () => {
   expect(await judge(outcome({ list: 9000 }, REFUSED), 'parity', all)).toMatchObject({ result: 'excused' });
 });
 
+test.for([
+  [2, 'excused'],
+  [3, 'failed'],
+] as const)('beside a control that is fast in its first %d trials only, a slow probe is %s', async ([fast, result]) => {
+  let trials = 0;
+  const run = async (): Promise<Outcome> => outcome({ put: trials++ < fast ? 900 : 8000 });
+  expect(await judge(outcome({ put: 17_000 }), 'parity', [{ name: '0.5.0', run }])).toMatchObject({ result });
+});
+
 test('a refusal fails beside a control that serves the load, however slowly', async () => {
   const all = controls(outcome({}, KILLED), outcome({ list: 50_000 }));
   expect(await judge(outcome({ list: 1 }, REFUSED), 'parity', all)).toMatchObject({ result: 'failed' });

@@ -9,6 +9,8 @@
 /** A probe fails if it takes longer than this, and longer than SLOW_FACTOR times a control's. */
 const SLOW_MS = 2000;
 const SLOW_FACTOR = 5;
+/** A control must do better this many times in a row. It may share a weakness of the build, and escape it by chance. */
+const CONTROL_TRIALS = 3;
 
 /**
  * - `survival`: only the checks of the members, which hold on any machine.
@@ -59,14 +61,24 @@ export async function judge(outcome: Outcome, expected: Expectation, controls: r
   if (expected === 'service' && unserved.length > 0) return { result: 'failed', reasons };
   if (expected !== 'parity') return { result: 'tolerated', reasons };
 
-  for (const { name, run } of controls) {
-    const control = await run((times) => complaintsBeside(times).length === 0);
+  const excuseIn = (control: Outcome): string | undefined => {
     const [failure] = [...control.failures, ...control.unserved];
-    const complaints = complaintsBeside(control.probes);
-    if (failure !== undefined) reasons.push(`${name} fails too: ${failure}`);
-    else if (complaints.length === 0)
-      reasons.push(`${name} takes at least a fifth as long: ${timesText(control.probes)}`);
-    else return { result: 'failed', reasons: [...complaints, `but ${name} serves this load: ${control.figures}`] };
+    if (failure !== undefined) return `fails too: ${failure}`;
+    if (complaintsBeside(control.probes).length > 0) return undefined;
+    return `takes at least a fifth as long: ${timesText(control.probes)}`;
+  };
+  for (const { name, run } of controls) {
+    for (let trial = 1; ; trial++) {
+      const control = await run((times) => complaintsBeside(times).length === 0);
+      const excuse = excuseIn(control);
+      if (excuse !== undefined) {
+        reasons.push(`${name}, in trial ${trial}, ${excuse}`);
+        break;
+      }
+      if (trial < CONTROL_TRIALS) continue;
+      const complaints = complaintsBeside(control.probes);
+      return { result: 'failed', reasons: [...complaints, `but ${name} serves this load: ${control.figures}`] };
+    }
   }
   return { result: 'excused', reasons };
 }
