@@ -11,6 +11,8 @@ import { anonymousMemoryBytes } from './memory-limit.ts';
 
 /** Below this share of the memory, V8 alone decides. It is low, because malloc rarely returns what small buffers have taken. */
 const CROWDED_SHARE = 1 / 2;
+/** The rest is for the garbage's share, socket buffers, and the writes that arrive meanwhile. */
+const FULL_SHARE = 0.8;
 /** The checks assume that a member allocates no faster than this. */
 const BYTES_PER_MS = 500_000;
 const POLL_MS_MAX = 1000;
@@ -31,6 +33,8 @@ export interface GarbageLimit {
   onUse?: (share: number) => void;
   /** An extra check, for an event-loop iteration that allocates much. */
   readonly check: () => void;
+  /** Whether the process is near its limit. If it seems so, this collects the garbage and looks again. */
+  readonly isFull: () => boolean;
   readonly close: () => void;
 }
 
@@ -44,8 +48,14 @@ export function limitGarbage(clock: Clock, { totalBytes, consumers }: MemoryPlan
     check();
     limit.onUse?.(heap.processBytes() / totalBytes);
   });
+  const seemsFull = (): boolean => heap.processBytes() > totalBytes * FULL_SHARE;
   const limit: GarbageLimit = {
     check,
+    isFull: () => {
+      if (!seemsFull()) return false;
+      heap.collect();
+      return seemsFull();
+    },
     close: () => {
       stop();
       setEnvironmentData(THREAD_LIMIT, undefined);

@@ -59,6 +59,7 @@ export class MemoryMonitor {
     this.#garbage?.close();
     this.#garbage = limitGarbage(clock, plan);
     pool.onTurnover = this.#garbage.check;
+    pool.isProcessFull = this.#garbage.isFull;
     this.#garbage.onUse = (share) => {
       const socketBytes = readSocketBytes();
       pool.noteProcessUse(share + socketBytes / plan.totalBytes, socketBytes, this.forwardedBytes());

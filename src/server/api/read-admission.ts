@@ -37,6 +37,8 @@ export const RESPONSE_TOO_LARGE = new EtcdError(
 const RUNNING_MAX = 16;
 /** One read may run for each such part of the pool. It takes a few large values before its permit can stop it. */
 const POOL_BYTES_PER_READ = 24 * 1024 ** 2;
+/** A response above this share of the pool grows only while the process has room for it. */
+const HUGE_SHARE = 1 / 4;
 /** Limit on the reads that wait for a slot. With less memory, the limit on calls comes first. */
 const WAITING_BYTES_MAX = 128 * 1024 ** 2;
 /** A read of at most this much work needs no slot. Time is no criterion: under load, any read may take several slices. */
@@ -228,11 +230,14 @@ class Attempt {
     if (this.#caller.cancelled) throw contextCanceled();
     this.bytes = bytes;
     this.isDone = isDone;
+    const pool = this.#pool;
+    // The pool does not know what the allocator has kept from earlier loads, and a huge response cannot reuse that.
+    if (!isDone && bytes > pool.sizeBytes * HUGE_SHARE && pool.isProcessFull()) this.bytesMax = bytes - 1;
     if (bytes > this.bytesMax) return false;
     if (bytes <= (this.#permit?.bytes ?? UNCOUNTED_BYTES_MAX)) return true;
     // The slot covers a read until its lane is known, so that a long response never waits for the short ones.
     if (!isDone && bytes <= READ_BYTES_MAX) return true;
-    const lane = this.#pool.laneOfResponse(bytes);
+    const lane = pool.laneOfResponse(bytes);
     if (this.#permit?.lane === lane) return this.#permit.tryGrow(bytes);
     this.#permit?.release();
     this.#permit = lane.tryAcquire(bytes, this.#caller.connection);

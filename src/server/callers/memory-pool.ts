@@ -108,6 +108,8 @@ export class MemoryPool implements LaneOwner {
   readonly evictor: Evictor;
   /** Called after every TURNOVER_BYTES of garbage. */
   onTurnover: (() => void) | undefined;
+  /** Whether the process is about to reach its memory limit, even without its garbage. It may force a collection. */
+  isProcessFull = (): boolean => false;
   /** How far prompt reading may raise a connection's unreadBytesMax. */
   promptUnreadBytesMax = 0;
   #unreadBytesMax = Infinity;
@@ -337,8 +339,12 @@ export class MemoryPool implements LaneOwner {
 
   /** The waiting lanes could hold the first part without spare memory. Pressure ends the overdraft. */
   get #callOverdraftBytes(): number {
-    const bytesMax = this.#sizeBytes * CALL_OVERDRAFT_SHARE;
-    return this.isPressed ? 0 : Math.min(Math.max(0, this.#returnableBytes - bytesMax), bytesMax);
+    if (this.isPressed) return 0;
+    const shareBytes = this.#sizeBytes * CALL_OVERDRAFT_SHARE;
+    const returnableBytes = this.#returnableBytes;
+    // Together with a long response's overdraft, it would exhaust the pool.
+    const takenBytes = Math.max(0, this.longReads.usedBytes - this.#wholeBytesMax(returnableBytes));
+    return Math.max(0, Math.min(returnableBytes - shareBytes, shareBytes - takenBytes));
   }
 
   /** The free memory that lanes which can wait must leave. */

@@ -15,7 +15,7 @@ function rig(liveMib: number) {
     state.collections++;
   };
   const heap = { usedBytes, processBytes: usedBytes, collect };
-  const { close: stop } = limitGarbage(clock, plan, heap);
+  const { close: stop, isFull } = limitGarbage(clock, plan, heap);
   onTestFinished(stop);
   clock.advance(1000);
   const allocate = (mib: number): void => {
@@ -25,7 +25,7 @@ function rig(liveMib: number) {
       clock.advance(1);
     }
   };
-  return { clock, heap, plan, state, stop, allocate };
+  return { clock, heap, plan, state, stop, allocate, isFull };
 }
 
 test('garbage stays within its share when the memory is nearly used up', () => {
@@ -33,6 +33,16 @@ test('garbage stays within its share when the memory is nearly used up', () => {
   allocate(1000);
   expect(state.peakBytes).toBeLessThanOrEqual(plan.consumers.garbage);
   expect(state.collections).toBeLessThan(32);
+});
+
+test.for([
+  [350, 50, false, 0],
+  [350, 70, false, 1],
+  [420, 0, true, 1],
+] as const)('with %d of 512 MiB live and %d of garbage, the process is full: %s', ([live, garbage, ...expected]) => {
+  const { state, isFull } = rig(live);
+  state.garbageBytes = garbage * MIB;
+  expect([isFull(), state.collections]).toEqual(expected);
 });
 
 test("a worker thread's garbage stays small however ample the memory is, but only in a member's process", () => {

@@ -214,6 +214,19 @@ describe('with 80 MB', () => {
     },
   );
 
+  it.each([
+    [false, [15e6, 60e6]],
+    [true, [15e6, RESPONSE_TOO_LARGE]],
+  ])('if the process is full (%s), a huge response is refused although the pool has room', async (isFull, expected) => {
+    const { pool, results, read, settle } = smallRig();
+    pool.isProcessFull = () => isFull;
+    for (const bytes of [15e6, 60e6]) {
+      read(bytes);
+      await settle();
+    }
+    expect([results, pool.usedBytes]).toEqual([expected, 0]);
+  });
+
   it('a batch of key reads counts its responses before a transport has them', () => {
     const { reads } = smallRig();
     const admitted = Array.from({ length: 100 }, () => reads.admit(new Client('a'), 1e6));

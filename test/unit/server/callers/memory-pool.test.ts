@@ -171,6 +171,15 @@ test.for<[string, (pool: MemoryPool, bytes: number) => void]>([
   expect([pool.responseBytesMax, granted]).toEqual([70 * MIB, ['long']]);
 });
 
+test('the overdrafts of the largest response and of a burst of calls do not exhaust the pool together', () => {
+  const { pool, fill } = rig();
+  pool.standing.charge(2 * MIB);
+  pool.writeBuffers.resize(10 * MIB);
+  pool.longReads.charge(pool.responseBytesMax);
+  fill(pool.calls);
+  expect(pool.isExhaustedBy(pool.longReads)).toBe(false);
+});
+
 test('under pressure, the largest response overdraws the pool less', () => {
   const { pool } = rig();
   pool.noteProcessUse(0.9, 10 * MIB);
