@@ -41,7 +41,7 @@ export async function withRoutes(
 ): Promise<void> {
   const { members } = stage.cluster;
   const closers: (() => unknown)[] = [];
-  const defer: Defer = (close) => void closers.unshift(close);
+  const defer: Defer = (close) => void closers.push(close);
   try {
     const direct = members.map(({ server }) => Number(new URL(server.clientUrl).port));
     const proxied = conditions.includes('proxy') ? await startProxy(direct, stage, defer) : direct;
@@ -55,14 +55,18 @@ export async function withRoutes(
       return { grpcUrl: urlOf(grpc), gatewayUrl: urlOf(gateway) };
     });
   } finally {
-    for (const close of closers) await close();
+    await Promise.all(closers.map((close) => close()));
   }
 }
 
 async function openLinks(targets: number[], defer: Defer): Promise<number[]> {
   const opened = Promise.withResolvers<number[]>();
   const { ended, close } = startClients(new URL('link-process.ts', import.meta.url), targets, opened.resolve);
-  defer(close);
+  // Rejects if the links have failed, which must not pass for a member's disconnections.
+  defer(() => {
+    close();
+    return ended;
+  });
   await Promise.race([opened.promise, ended]);
   return opened.promise;
 }

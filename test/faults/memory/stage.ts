@@ -52,8 +52,9 @@ export async function withStage<T>(
     const tls = authority && { authority, issued: await authority.issue('member') };
     const hasBackup = conditions.includes('backup') && command.kind === 'quorate';
     const flags = [...FLAGS, ...(hasBackup ? [`--backup-to=file://${join(folder.dir, 'backup')}`] : [])];
-    // The burdened follower must need a snapshot after its pause.
-    if (conditions.includes('stalled-clients')) flags.push('--snapshot-catchup-entries=1');
+    // The burdened follower must need a snapshot after its pause, in which it misses twice as many entries. The other
+    // follower must not, because its clients' writes would time out.
+    if (conditions.includes('stalled-clients')) flags.push(`--snapshot-catchup-entries=${Math.ceil(memoryMib / 8)}`);
     const first =
       grown.length > 0
         ? {

@@ -213,13 +213,15 @@ export class Trial {
     };
     const served = `${name}: ${OK}`;
     const goal = this.#options.goals?.get(served) ?? 0;
+    const goalEndMs = performance.now() + 2 * this.#options.loadMs;
     return {
       random: new SeededRandom(this.#random.uint32()),
       memoryMib: this.#plan.memoryMib,
       hasProxy: this.#has('proxy'),
       record,
       isOver: () => this.#phase !== 'loading',
-      isBehind: () => this.#phase !== 'closed' && (this.#counts.get(served) ?? 0) < goal,
+      isBehind: () =>
+        this.#phase !== 'closed' && performance.now() < goalEndMs && (this.#counts.get(served) ?? 0) < goal,
       connect: (pace) => this.#own(() => new GrpcConnection(target, pace)),
       freezeGateway: (path, body) => this.#own(() => sendAndFreeze(direct, path, body)).responded,
       loadGateway: async (load) => {
