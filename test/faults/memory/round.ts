@@ -45,13 +45,17 @@ export class MemoryFaults implements FaultType {
     const plan = planOf(round, this.#options);
     const title = `${plan.members} × ${plan.memoryMib} MiB, ${[...plan.loads, ...plan.conditions].join(', ')}`;
     round.note(title);
-    const outcome = await this.#try(plan, quorateCommand(), round.directory, { isControl: false, note: round.note });
+    const tryBuild = (): Promise<TrialOutcome> =>
+      this.#try(plan, quorateCommand(), round.directory, { isControl: false, note: round.note });
+    const outcome = await tryBuild();
     const headline = `${title}: ${outcome.figures}; load average ${loadavg()[0]?.toFixed(1)}`;
     const controls = [...this.#controls]
       // The library that slows a disk has no effect on etcd.
       .filter(([, { kind }]) => kind !== 'etcd' || !plan.conditions.includes('slow-disk'))
       .map(([name, command]) => this.#controlOf(round, plan, name, command, outcome));
-    const { result, reasons } = await judge(outcome, expected, controls);
+    // HAProxy may or may not send a probe over a connection that waits in the member's backlog.
+    const repeat = plan.conditions.includes('proxy') ? tryBuild : undefined;
+    const { result, reasons } = await judge(outcome, expected, controls, repeat);
     const report = [headline, ...reasons].join('\n    ');
     if (result === 'failed') throw new Error(report);
     if (result === 'served') this.#served++;

@@ -48,6 +48,21 @@ test.for([
   expect(await judge(outcome({ put: 17_000 }), 'parity', [{ name: '0.5.0', run }])).toMatchObject({ result });
 });
 
+const [SLOW, FAST] = [outcome({ put: 8000 }), outcome({ put: 900 })];
+
+test.for([
+  ['slow once', 'excused', [SLOW, FAST]],
+  ['slow twice', 'excused', [SLOW, SLOW, FAST]],
+  ['slow three times', 'failed', [SLOW, SLOW, SLOW, FAST]],
+  ['slow, then killed', 'failed', [SLOW, outcome({}, KILLED), FAST]],
+  ['slow, then wrong', 'failed', [SLOW, outcome({}, { violations: ['lists: internal error'] }), FAST]],
+  ['slow, then refusing', 'failed', [SLOW, outcome({}, REFUSED), FAST]],
+  ['refusing once', 'failed', [outcome({}, REFUSED), FAST]],
+] as const)('a repeated build that is %s is %s', async ([, result, [first, ...later]]) => {
+  const repeat = async (): Promise<Outcome> => later.shift() ?? FAST;
+  expect(await judge(first, 'parity', controls(FAST), repeat)).toMatchObject({ result });
+});
+
 test('a refusal fails beside a control that serves the load, however slowly', async () => {
   const all = controls(outcome({}, KILLED), outcome({ list: 50_000 }));
   expect(await judge(outcome({ list: 1 }, REFUSED), 'parity', all)).toMatchObject({ result: 'failed' });

@@ -10,7 +10,7 @@
 const SLOW_MS = 2000;
 const SLOW_FACTOR = 5;
 /** A control must do better this many times in a row. It may share a weakness of the build, and escape it by chance. */
-const CONTROL_TRIALS = 3;
+const TRIALS = 3;
 
 /**
  * - `survival`: only the checks of the members, which hold on any machine.
@@ -46,16 +46,17 @@ export interface Verdict {
   readonly reasons: readonly string[];
 }
 
-export async function judge(outcome: Outcome, expected: Expectation, controls: readonly Control[]): Promise<Verdict> {
-  const { failures, violations, unserved, probes } = outcome;
+/** `repeat` runs the build again. With it, a slow probe fails only if the build is slow in every trial. */
+export async function judge(
+  outcome: Outcome,
+  expected: Expectation,
+  controls: readonly Control[],
+  repeat?: () => Promise<Outcome>,
+): Promise<Verdict> {
+  const { failures, violations, unserved } = outcome;
   const unsafe = [...failures, ...(expected === 'survival' ? [] : violations)];
   if (unsafe.length > 0) return { result: 'failed', reasons: unsafe };
-  const complaintsBeside = (control: ProbeTimes): string[] => [
-    ...unserved,
-    ...[...probes]
-      .filter(([name, ms]) => ms > SLOW_MS && ms > SLOW_FACTOR * (control.get(name) ?? 0))
-      .map(([name, ms]) => `the probe "${name}" took ${Math.round(ms)} ms`),
-  ];
+  const complaintsBeside = (control: ProbeTimes): string[] => complaintsOf(outcome, control);
   const reasons = complaintsBeside(new Map());
   if (reasons.length === 0) return { result: 'served', reasons };
   if (expected === 'service' && unserved.length > 0) return { result: 'failed', reasons };
@@ -75,12 +76,38 @@ export async function judge(outcome: Outcome, expected: Expectation, controls: r
         reasons.push(`${name}, in trial ${trial}, ${excuse}`);
         break;
       }
-      if (trial < CONTROL_TRIALS) continue;
-      const complaints = complaintsBeside(control.probes);
-      return { result: 'failed', reasons: [...complaints, `but ${name} serves this load: ${control.figures}`] };
+      if (trial < TRIALS) continue;
+      const complaints = [...complaintsBeside(control.probes), `but ${name} serves this load: ${control.figures}`];
+      if (repeat === undefined || unserved.length > 0) return { result: 'failed', reasons: complaints };
+      const again = await judgeRepeats(repeat, control.probes);
+      if (again.result === 'failed') return { result: 'failed', reasons: [...complaints, ...again.reasons] };
+      reasons.push(`${name} is faster in ${TRIALS} trials`, ...again.reasons);
+      break;
     }
   }
   return { result: 'excused', reasons };
+}
+
+/** Excuses the build if a further trial keeps up with the control. Every trial must be safe, and serve every call. */
+async function judgeRepeats(repeat: () => Promise<Outcome>, control: ProbeTimes): Promise<Verdict> {
+  const reasons: string[] = [];
+  for (let trial = 2; trial <= TRIALS; trial++) {
+    const outcome = await repeat();
+    const faults = [...outcome.failures, ...outcome.violations, ...outcome.unserved];
+    reasons.push(`the build, in trial ${trial}: ${timesText(outcome.probes)}`, ...faults);
+    if (faults.length > 0) break;
+    if (complaintsOf(outcome, control).length === 0) return { result: 'excused', reasons };
+  }
+  return { result: 'failed', reasons };
+}
+
+function complaintsOf({ unserved, probes }: Outcome, control: ProbeTimes): string[] {
+  return [
+    ...unserved,
+    ...[...probes]
+      .filter(([name, ms]) => ms > SLOW_MS && ms > SLOW_FACTOR * (control.get(name) ?? 0))
+      .map(([name, ms]) => `the probe "${name}" took ${Math.round(ms)} ms`),
+  ];
 }
 
 export function timesText(probes: ProbeTimes): string {
