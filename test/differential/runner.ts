@@ -111,7 +111,10 @@ export class Runner {
   }
 
   async #call(rpc: RpcName, json: JsonMessage): Promise<void> {
-    if (rpc === 'Compact') await this.#beforeCompaction();
+    if (rpc === 'Compact') {
+      await this.#beforeCompaction();
+      if (this.#recreatesKey(resolveRevision(json['revision'], this.#revisions))) return;
+    }
     const request = resolveMessage(methodShape(RPCS[rpc], rpc).request, json, this.#revisions);
     let [a, b] = await Promise.all([this.#a.call(rpc, request), this.#b.call(rpc, request)]);
     // etcd's hash may change until the compaction's background work is done.
@@ -146,6 +149,16 @@ export class Runner {
     await this.#sync();
     const since = Date.now() - this.#pastWatchCreatedAt;
     if (since < CATCH_UP_MS) await sleep(CATCH_UP_MS - since);
+  }
+
+  /** Whether this revision deletes a key and then puts it. etcd loses that put if it compacts at this revision. */
+  #recreatesKey(revision: bigint): boolean {
+    const deleted = new Set<string>();
+    for (const { type, key } of this.#history.filter((event) => event.revision === revision)) {
+      if (type === 'DELETE') deleted.add(key);
+      else if (deleted.has(key)) return true;
+    }
+    return false;
   }
 
   // ---- watches ----
