@@ -41,6 +41,8 @@ interface OpenWatch {
   /** Empty for a single key, `\x00` for no upper bound. */
   readonly rangeEnd: string;
   readonly dropped: ReadonlySet<TrackedEvent['type']>;
+  /** As requested: 0 means from now on. */
+  readonly start: bigint;
   /** Events from this revision on have not been compared yet. */
   from: bigint;
   /** Cancelled by a compaction. Its ID stays reserved until the client also cancels it. */
@@ -194,6 +196,7 @@ export class Runner {
       key: (json['key'] as string) === '' ? '\x00' : (json['key'] as string),
       rangeEnd: (json['range_end'] as string | undefined) ?? '',
       dropped: new Set(filters.map((filter) => (filter === 0 ? 'PUT' : 'DELETE'))),
+      start,
       from: start > 0n ? start : this.#current + 1n,
       dead: false,
     };
@@ -218,8 +221,7 @@ export class Runner {
   async #progress(stream: number): Promise<void> {
     await this.#sync();
     const watches = this.#watches.filter((watch) => watch.stream === stream);
-    const expectsResponse =
-      watches.length > 0 && watches.every((watch) => !watch.dead && watch.from <= this.#current + 1n);
+    const expectsResponse = watches.length > 0 && watches.every((watch) => !watch.dead && watch.start <= this.#current);
     for (const side of [this.#a, this.#b]) {
       const track = side.stream(stream);
       track.send({ progress_request: {} });
