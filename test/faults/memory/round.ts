@@ -45,16 +45,18 @@ export class MemoryFaults implements FaultType {
     const plan = planOf(round, this.#options);
     const title = `${plan.members} × ${plan.memoryMib} MiB, ${[...plan.loads, ...plan.conditions].join(', ')}`;
     round.note(title);
-    const tryBuild = (): Promise<TrialOutcome> =>
-      this.#try(plan, quorateCommand(), round.directory, { isControl: false, note: round.note });
-    const outcome = await tryBuild();
+    const tryBuild = (logDir: string): Promise<TrialOutcome> =>
+      this.#try(plan, quorateCommand(), logDir, { isControl: false, note: round.note });
+    const outcome = await tryBuild(round.directory);
     const headline = `${title}: ${outcome.figures}; load average ${loadavg()[0]?.toFixed(1)}`;
     const controls = [...this.#controls]
       // The library that slows a disk has no effect on etcd.
       .filter(([, { kind }]) => kind !== 'etcd' || !plan.conditions.includes('slow-disk'))
       .map(([name, command]) => this.#controlOf(round, plan, name, command, outcome));
+    let repeats = 0;
+    const tryAgain = (): Promise<TrialOutcome> => tryBuild(join(round.directory, `repeat-${++repeats}`));
     // HAProxy may or may not send a probe over a connection that waits in the member's backlog.
-    const repeat = plan.conditions.includes('proxy') ? tryBuild : undefined;
+    const repeat = plan.conditions.includes('proxy') ? tryAgain : undefined;
     const { result, reasons } = await judge(outcome, expected, controls, repeat);
     const report = [headline, ...reasons].join('\n    ');
     if (result === 'failed') throw new Error(report);
@@ -64,7 +66,7 @@ export class MemoryFaults implements FaultType {
   }
 
   summary(): string {
-    return `rounds with every call served and no slow probe: ${this.#served}; excused by the controls: ${this.#excused}`;
+    return `rounds with every call served and no slow probe: ${this.#served}; excused by further trials: ${this.#excused}`;
   }
 
   #controlOf(round: Round, plan: Plan, name: string, command: Command, { counts: goals }: TrialOutcome): Control {

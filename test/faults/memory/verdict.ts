@@ -41,7 +41,7 @@ export interface Control {
 }
 
 export interface Verdict {
-  /** `excused`: a call was unserved or slow, and no control did better. `tolerated`: the expectation allows it. */
+  /** `excused`: a call was unserved or slow, but no control always did better. `tolerated`: the expectation allows it. */
   readonly result: 'served' | 'excused' | 'tolerated' | 'failed';
   readonly reasons: readonly string[];
 }
@@ -56,36 +56,39 @@ export async function judge(
   const { failures, violations, unserved } = outcome;
   const unsafe = [...failures, ...(expected === 'survival' ? [] : violations)];
   if (unsafe.length > 0) return { result: 'failed', reasons: unsafe };
-  const complaintsBeside = (control: ProbeTimes): string[] => complaintsOf(outcome, control);
-  const reasons = complaintsBeside(new Map());
+  const reasons = complaintsOf(outcome, new Map());
   if (reasons.length === 0) return { result: 'served', reasons };
   if (expected === 'service' && unserved.length > 0) return { result: 'failed', reasons };
   if (expected !== 'parity') return { result: 'tolerated', reasons };
 
-  const excuseIn = (control: Outcome): string | undefined => {
-    const [failure] = [...control.failures, ...control.unserved];
-    if (failure !== undefined) return `fails too: ${failure}`;
-    if (complaintsBeside(control.probes).length > 0) return undefined;
-    return `takes at least a fifth as long: ${timesText(control.probes)}`;
-  };
-  for (const { name, run } of controls) {
-    for (let trial = 1; ; trial++) {
-      const control = await run((times) => complaintsBeside(times).length === 0);
-      const excuse = excuseIn(control);
-      if (excuse !== undefined) {
-        reasons.push(`${name}, in trial ${trial}, ${excuse}`);
-        break;
-      }
-      if (trial < TRIALS) continue;
-      const complaints = [...complaintsBeside(control.probes), `but ${name} serves this load: ${control.figures}`];
-      if (repeat === undefined || unserved.length > 0) return { result: 'failed', reasons: complaints };
-      const again = await judgeRepeats(repeat, control.probes);
-      if (again.result === 'failed') return { result: 'failed', reasons: [...complaints, ...again.reasons] };
-      reasons.push(`${name} is faster in ${TRIALS} trials`, ...again.reasons);
-      break;
+  for (const control of controls) {
+    const trials = await tryControl(control, outcome);
+    if ('excuse' in trials) {
+      reasons.push(trials.excuse);
+      continue;
     }
+    const { probes, figures } = trials.better;
+    const complaints = [...complaintsOf(outcome, probes), `but ${control.name} serves this load: ${figures}`];
+    if (repeat === undefined || unserved.length > 0) return { result: 'failed', reasons: complaints };
+    const again = await judgeRepeats(repeat, probes);
+    if (again.result === 'failed') return { result: 'failed', reasons: [...complaints, ...again.reasons] };
+    reasons.push(`${control.name} is faster in ${TRIALS} trials`, ...again.reasons);
   }
   return { result: 'excused', reasons };
+}
+
+/** Returns the control's last outcome if it does better than the build in every trial. */
+async function tryControl({ name, run }: Control, build: Outcome): Promise<{ excuse: string } | { better: Outcome }> {
+  const isExcuse = (probes: ProbeTimes): boolean => complaintsOf(build, probes).length === 0;
+  for (let trial = 1; ; trial++) {
+    const control = await run(isExcuse);
+    const [failure] = [...control.failures, ...control.unserved];
+    const subject = `${name}, in trial ${trial},`;
+    if (failure !== undefined) return { excuse: `${subject} fails too: ${failure}` };
+    if (isExcuse(control.probes))
+      return { excuse: `${subject} takes at least a fifth as long: ${timesText(control.probes)}` };
+    if (trial === TRIALS) return { better: control };
+  }
 }
 
 /** Excuses the build if a further trial keeps up with the control. Every trial must be safe, and serve every call. */
