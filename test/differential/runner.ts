@@ -115,7 +115,11 @@ export class Runner {
   async #call(rpc: RpcName, json: JsonMessage): Promise<void> {
     if (rpc === 'Compact') {
       await this.#beforeCompaction();
-      if (this.#recreatesKey(resolveRevision(json['revision'], this.#revisions))) return;
+      const revision = resolveRevision(json['revision'], this.#revisions);
+      if (this.#recreatesKey(revision)) {
+        console.warn(`skipped a compaction at revision ${revision}: etcd would lose a key`);
+        return;
+      }
     }
     const request = resolveMessage(methodShape(RPCS[rpc], rpc).request, json, this.#revisions);
     let [a, b] = await Promise.all([this.#a.call(rpc, request), this.#b.call(rpc, request)]);

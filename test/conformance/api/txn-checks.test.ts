@@ -178,13 +178,18 @@ describeTargets('txn validation', (target) => {
   });
 
   it('keeps a key that a txn deletes and then puts, after a compaction at its revision (differential seed 541860564)', async (context) => {
-    const { client, kind } = target();
+    const { client, kind, server } = target();
     if (kind === 'etcd') context.skip('etcd 3.7.5 loses the key, and exits at the next read');
     const key = `~${target().prefix()}k`;
     await client.put({ key });
     const { revision } = (await client.txn({ success: [del(key, OPEN_END), put(key)] })).header;
     await client.compact({ revision, physical: true });
-    expect((await client.range({ key })).kvs).toMatchObject([{ create_revision: revision, version: 1n }]);
+    const kept = [{ create_revision: revision, version: 1n }];
+    expect((await client.range({ key })).kvs).toMatchObject(kept);
+    await server.kill();
+    await server.restart();
+    await client.ready();
+    expect((await client.range({ key })).kvs).toMatchObject(kept);
   });
 
   it('reports the first error in the executed branch; up to 3.5, put errors precede range errors', async () => {
