@@ -37,6 +37,11 @@ const CALL_RESERVE_FLOORS = 4;
  */
 const CALL_OVERDRAFT_SHARE = 1 / 4;
 /**
+ * Below PRESSURE_TO, pressure leaves `calls` this share of the pool. Large responses take the process there for moments,
+ * and their clients can wait.
+ */
+const CALL_PRESSED_SHARE_MIN = 1 / 6;
+/**
  * A long response may overdraw the pool by up to this share of it, for data on its way to other clients. That amount
  * changes from moment to moment, and would otherwise decide whether the response is refused.
  */
@@ -303,11 +308,7 @@ export class MemoryPool implements LaneOwner {
     const shareBytes = Math.max(0, leftBytes) * share;
     if (waits) return Math.min(this.floorBytes + shareBytes * this.#waitingLentShare, bytesMax);
     if (lane === this.standing) return this.#standingLimit(shareBytes);
-    return Math.min(
-      this.floorBytes + shareBytes * this.#lentShare + this.#callOverdraftBytes,
-      bytesMax,
-      this.#objectBytesMax,
-    );
+    return Math.min(this.#callsLimit(shareBytes), bytesMax, this.#objectBytesMax);
   }
 
   solePermitBytesMax(lane: Lane): number {
@@ -350,6 +351,12 @@ export class MemoryPool implements LaneOwner {
   /** The free memory that lanes which can wait must leave. */
   get #keptBytes(): number {
     return Math.max(this.claimedBytes, this.#sizeBytes * HEADROOM_SHARE);
+  }
+
+  #callsLimit(shareBytes: number): number {
+    const leastBytes = this.#lentShare > PRESSED_SHARE ? this.#sizeBytes * CALL_PRESSED_SHARE_MIN : 0;
+    const lentBytes = Math.max(shareBytes * this.#lentShare, Math.min(shareBytes, leastBytes));
+    return this.floorBytes + lentBytes + this.#callOverdraftBytes;
   }
 
   /** Pressure does not reduce the share: the allocator may keep freed memory for good, which must not lock out clients. */

@@ -96,6 +96,20 @@ test('a read does not overtake an equal one that has asked for twice its size', 
   expect([MIB, MIB / 2].map((bytes) => pool.reads.admits(bytes, 'b'))).toEqual([false, true]);
 });
 
+test('calls keep a sixth of the pool while large reads press the process, until it uses 85% of its memory', () => {
+  const { pool } = rig();
+  pool.standing.charge(15 * MIB);
+  pool.reads.charge(22 * MIB);
+  const calls = pool.calls.charge(13 * MIB);
+  pool.noteProcessUse(0.84);
+  expect(pool.calls.isFull).toBe(false);
+  calls.resize(16 * MIB);
+  expect(pool.calls.isFull).toBe(true);
+  calls.resize(13 * MIB);
+  pool.noteProcessUse(0.85);
+  expect(pool.calls.isFull).toBe(true);
+});
+
 test('uploads that take the spare memory leave calls their limit, unless the process is under pressure', () => {
   const { pool } = rig();
   const uploads = pool.requests.charge(22 * MIB);
