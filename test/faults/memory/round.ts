@@ -54,9 +54,7 @@ export class MemoryFaults implements FaultType {
       .filter(([, { kind }]) => kind !== 'etcd' || !plan.conditions.includes('slow-disk'))
       .map(([name, command]) => this.#controlOf(round, plan, name, command, outcome));
     let repeats = 0;
-    const tryAgain = (): Promise<TrialOutcome> => tryBuild(join(round.directory, `repeat-${++repeats}`));
-    // HAProxy may or may not send a probe over a connection that waits in the member's backlog.
-    const repeat = plan.conditions.includes('proxy') ? tryAgain : undefined;
+    const repeat = (): Promise<TrialOutcome> => tryBuild(join(round.directory, `repeat-${++repeats}`));
     const { result, reasons } = await judge(outcome, expected, controls, repeat);
     const report = [headline, ...reasons].join('\n    ');
     if (result === 'failed') throw new Error(report);

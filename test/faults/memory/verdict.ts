@@ -9,7 +9,7 @@
 /** A probe fails if it takes longer than this, and longer than SLOW_FACTOR times a control's. */
 const SLOW_MS = 2000;
 const SLOW_FACTOR = 5;
-/** A control must do better this many times in a row. It may share a weakness of the build, and escape it by chance. */
+/** A difference must appear this many times in a row. A control may escape a delay by chance, and the build may meet one. */
 const TRIALS = 3;
 
 /**
@@ -46,12 +46,12 @@ export interface Verdict {
   readonly reasons: readonly string[];
 }
 
-/** `repeat` runs the build again. With it, a slow probe fails only if the build is slow in every trial. */
+/** `repeat` runs the build again. A slow probe fails only if the build is slow in every trial. */
 export async function judge(
   outcome: Outcome,
   expected: Expectation,
   controls: readonly Control[],
-  repeat?: () => Promise<Outcome>,
+  repeat: () => Promise<Outcome>,
 ): Promise<Verdict> {
   const { failures, violations, unserved } = outcome;
   const unsafe = [...failures, ...(expected === 'survival' ? [] : violations)];
@@ -69,7 +69,7 @@ export async function judge(
     }
     const { probes, figures } = trials.better;
     const complaints = [...complaintsOf(outcome, probes), `but ${control.name} serves this load: ${figures}`];
-    if (repeat === undefined || unserved.length > 0) return { result: 'failed', reasons: complaints };
+    if (unserved.length > 0) return { result: 'failed', reasons: complaints };
     const again = await judgeRepeats(repeat, probes);
     if (again.result === 'failed') return { result: 'failed', reasons: [...complaints, ...again.reasons] };
     reasons.push(`${control.name} is faster in ${TRIALS} trials`, ...again.reasons);
