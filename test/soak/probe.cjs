@@ -15,7 +15,8 @@ const { BroadcastChannel, isMainThread } = require('node:worker_threads');
 const { SOAK_PROBE_FILE: file, SOAK_LEAK: leak } = process.env;
 const kept = [];
 const LEAKS = {
-  heap: () => kept.push(Array.from({ length: 20_000 }, Math.random)),
+  // About 3.6 MB per minute: well above the heap's allowance, and well below that of the process's memory.
+  heap: () => kept.push(Array.from({ length: 8000 }, Math.random)),
   buffers: () => kept.push(Buffer.alloc(1_000_000, 1)),
   descriptors: () => openSync(__filename, 'r'),
   files: () => {
