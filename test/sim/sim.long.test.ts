@@ -104,6 +104,18 @@ describe('simulator', () => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });
 
+  test.each([
+    { removed: 'the survivor', which: 1, waits: true },
+    { removed: 'the emptied member', which: 0, waits: false },
+  ])('two voters after a disk loss and a late removal of $removed: waits is $waits', async ({ which, waits }) => {
+    const { plan } = readPlan(join(REGRESSIONS, 'survivor-logs-its-removal-after-the-loss.json'));
+    const clients = [{ operations: [{ afterMs: 2742, kind: 'removeMember' as const, which }] }];
+    const { violation, marks } = await runPlan({ ...plan, clients });
+    expect(violation?.message).toBeUndefined();
+    expect(marks.has('diskLost')).toBe(true);
+    expect(marks.has('awaitsOperator')).toBe(waits);
+  });
+
   test.each(regressions())('regression plan %s violates no invariant', async (name) => {
     const { violation } = await runPlan(readPlan(join(REGRESSIONS, name)).plan);
     expect(violation?.message).toBeUndefined();

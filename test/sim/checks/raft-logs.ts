@@ -189,6 +189,16 @@ export class RaftLogs {
     });
   }
 
+  /** Whether the member's log holds its own removal. */
+  holdsOwnRemoval(member: bigint): boolean {
+    const disk = this.#diskOfMember.get(member);
+    const index = disk?.lastConfChangeBefore(Infinity) ?? 0;
+    const entry = this.#entries.get(`${index}/${disk?.termAt(index)}`);
+    if (entry?.type !== EntryType.EntryConfChange) return false;
+    const { type, nodeId } = decodeConfChange(entry.data);
+    return type === ConfChangeType.ConfChangeRemoveNode && nodeId === member;
+  }
+
   #appliedBy(member: bigint | undefined): number {
     return [...this.#followed.values()].find(({ raft }) => raft.id === member)?.raft.appliedIndex ?? 0;
   }

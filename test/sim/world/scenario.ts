@@ -123,8 +123,8 @@ export class Scenario {
   async #awaitsOperator(): Promise<boolean> {
     const world = this.#world;
     const deadlineMs = world.nowMs + this.#withinMs;
-    while (world.timedLoss.mayAwaitOperator && world.nowMs < deadlineMs) await world.sleep(POLL_MS, 'wait');
-    return world.timedLoss.mayAwaitOperator;
+    while (world.mayAwaitOperator && world.nowMs < deadlineMs) await world.sleep(POLL_MS, 'wait');
+    return world.mayAwaitOperator;
   }
 
   /** The current members. */

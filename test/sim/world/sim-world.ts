@@ -251,12 +251,31 @@ export class SimWorld implements NodeHost {
     return self !== undefined && this.raftLogs.isCommittedWithout(self.id);
   }
 
+  /** Whether a cluster that does not serve is within the documented limits. */
+  get mayAwaitOperator(): boolean {
+    return this.timedLoss.mayAwaitOperator || this.#isSurvivorBeingRemoved;
+  }
+
+  /**
+   * One of two voters lacks its data, and the other's log removes the other. survivesLossOf() cannot foresee that: a
+   * forwarded removal may reach the leader long after the call and its member have ended.
+   */
+  get #isSurvivorBeingRemoved(): boolean {
+    const voters = this.log.reference.cluster.votersAt(Infinity);
+    const impaired = this.nodes.filter(({ isImpaired }) => isImpaired).map((node) => this.#memberOn(node)?.id);
+    const survivors = voters.filter((id) => !impaired.includes(id));
+    return voters.length === 2 && survivors.length === 1 && survivors.every((id) => this.raftLogs.holdsOwnRemoval(id));
+  }
+
+  #memberOn({ name }: SimNode): ReferenceMembership | undefined {
+    const { members } = this.log.reference.cluster;
+    return members.find(({ peerURLs }) => peerURLs.some((url) => this.roster.nameAt(url) === name));
+  }
+
   /** The machine's member, if its loss would be detectable and the only one. */
   #losable(node: SimNode): ReferenceMembership | undefined {
     if (this.nodes.some(({ isImpaired }) => isImpaired)) return undefined;
-    const self = this.log.reference.cluster.members.find(({ peerURLs }) =>
-      peerURLs.some((url) => this.roster.nameAt(url) === node.name),
-    );
+    const self = this.#memberOn(node);
     // To its peers, an initial member without client URLs has never run.
     return self?.clientURLs.length === 0 && this.roster.isInitialMember(node.name) ? undefined : self;
   }
