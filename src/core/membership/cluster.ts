@@ -60,6 +60,11 @@ export class Cluster {
     }
   }
 
+  /** A copy whose changes reach no table. */
+  detachedCopy(): Cluster {
+    return new Cluster({ put: () => {}, delete: () => {}, rows: (table) => this.#tables.rows(table) });
+  }
+
   get version(): string | undefined {
     return this.#version;
   }

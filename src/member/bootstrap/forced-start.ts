@@ -5,19 +5,22 @@
  * Invariant: the member regains its vote only after the WAL has removed all other members. Otherwise a crash, followed
  * by a start without the flag, would let it vote in its old cluster without the log that it has lost.
  */
+import type { Entry } from '#core/gen/raftpb.ts';
+import type { Cluster } from '#core/membership/cluster.ts';
 import type { Member } from '#core/membership/member.ts';
 import type { PeerCalls } from '#server/peers/peer-transport.ts';
 import { membersIn } from '#server/raft/members-in-log.ts';
 import { ALL } from './directory/markers.ts';
-import { forceNewCluster } from '#server/raft/forced-cluster.ts';
+import { forceNewCluster, membersAfter } from '#server/raft/forced-cluster.ts';
+import { rehearse } from '#server/raft/rehearsal.ts';
 import { appendSynced, type LogDeps, type OpenedLog } from './open-log.ts';
 import { askPeers } from './waits.ts';
 
 /** Requests to a member before it is considered gone. */
 const ATTEMPTS = 3;
 
-/** Appends the changes that remove all other members. `members` are those that the database lists. */
-export async function forceLog(deps: LogDeps, opened: OpenedLog, members: readonly Member[]): Promise<OpenedLog> {
+/** Appends the changes that remove all other members. `cluster` is the database's. */
+export async function forceLog(deps: LogDeps, opened: OpenedLog, cluster: Cluster): Promise<OpenedLog> {
   const { directory, config, applied, signal } = deps;
   const { memberId: self, log } = opened;
   // A member that is only bootstrapping, or has received nothing since it joined, has no cluster to leave.
@@ -26,16 +29,31 @@ export async function forceLog(deps: LogDeps, opened: OpenedLog, members: readon
   // This may include removed members, which no longer respond.
   await refuseRunning(
     deps,
-    [...members, ...membersIn(opened.entries)].filter(({ id }) => id !== self),
+    [...cluster.members(), ...membersIn(opened.entries)].filter(({ id }) => id !== self),
   );
   const peerURLs = config.initialAdvertisePeerUrls.map(({ text }) => text);
   const { index: appliedIndex, confState } = applied;
   const { entries, changes, hardState } = forceNewCluster({ ...opened, self, peerURLs, appliedIndex, confState });
+  refuseUnlessVoter(deps, self, cluster, entries);
   directory.keepHistory();
   await appendSynced(log, { hardState, entries: changes }, signal);
   directory.remove('rejoining');
   directory.remove('compared');
   return { ...opened, hardState, entries };
+}
+
+/** A log that leaves no voter cannot be applied, so neither a start nor a tool could read the directory again. */
+function refuseUnlessVoter({ applied, config }: LogDeps, self: bigint, before: Cluster, log: readonly Entry[]): void {
+  const unapplied = log.filter(({ index }) => index > applied.index);
+  const { accepted, cluster } = rehearse(before, unapplied, config.learnersMax);
+  if (membersAfter(applied.confState, accepted).voters.has(self)) return;
+  const cause = cluster.isRemoved(self)
+    ? 'the log removes this member, and its ID cannot be used again'
+    : 'the log lacks this member, and rejects its addition: another member may have its peer URL';
+  throw new Error(
+    `--force-new-cluster: ${cause}: ` +
+      'save its data with `quorate snapshot save FILE --data-dir DIR`, and restore that snapshot',
+  );
 }
 
 async function refuseRunning({ network, signal }: LogDeps, others: readonly Member[]): Promise<void> {

@@ -380,7 +380,7 @@ class Start {
     this.#open.scope.defer(() => this.#closeHooks?.afterWal?.());
     // The WAL reports its failure to the writer. Closing would only repeat it.
     this.#open.scope.defer(() => new Promise((resolve) => opened.log.close(resolve)));
-    const log = step === 'force' ? await forceLog(logDeps, opened, database.cluster.members()) : opened;
+    const log = step === 'force' ? await forceLog(logDeps, opened, database.cluster) : opened;
     // The previous process may have ended between the installation of a snapshot and the record of it.
     if (step !== 'await-snapshot' && step !== 'await-state') {
       repairFiles.repairs.completed(isReplacingDatabase(found) ? 'peer' : 'none');

@@ -14,7 +14,7 @@ import { encodeMember, encodePromotion, type Member } from '#core/membership/mem
 
 export interface ForcedClusterInput {
   readonly self: bigint;
-  /** Used to add this member again if the log has removed it. */
+  /** Used to add this member if the log ends before its addition. */
   readonly peerURLs: readonly string[];
   /** The configuration at `appliedIndex`. */
   readonly confState: ConfState;

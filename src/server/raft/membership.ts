@@ -161,7 +161,7 @@ export class Membership {
   }
 }
 
-function changeOf(conf: ConfChange): MemberChange {
+export function changeOf(conf: ConfChange): MemberChange {
   if (conf.type === ConfChangeType.ConfChangeRemoveNode) {
     const member = { id: conf.nodeId, name: '', peerURLs: [], clientURLs: [], isLearner: false };
     return { kind: 'remove', member };

@@ -1,8 +1,9 @@
 /** Two of three members are lost. The third continues as a single-member cluster, and grows again. */
-import { rm } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { quorateOutput } from '../../support/run-subcommand.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { text } from '../../support/values.ts';
 
@@ -79,5 +80,32 @@ describe('--force-new-cluster', () => {
     await expect(server.restart(['--force-new-cluster'])).rejects.toThrow('still runs');
     await server.restart();
     await expect.poll(memberCount, LEADER).toBe(2);
+  });
+});
+
+describe('--force-new-cluster on a member whose log removes it', () => {
+  withBundleForFile();
+
+  test.each(['uncommitted', 'applied'])('is refused, and a snapshot keeps every write: %s removal', async (removal) => {
+    const cluster = await TestCluster.start(['quorate', 'quorate'], ['--strict-reconfig-check=false']);
+    onTestFinished(() => cluster.stop());
+    const { client, server, id, name } = await cluster.leader();
+    const other = cluster.members.find((member) => member.name !== name) as ClusterMember;
+    await client.put({ key: 'kept', value: 'acknowledged' });
+    if (removal === 'uncommitted') await other.server.kill();
+    const removing = client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: id }, { timeoutMs: 2000 });
+    const isAcknowledged = await removing.then(
+      () => true,
+      () => false,
+    );
+    expect(isAcknowledged).toBe(removal === 'applied');
+    await Promise.all([server.kill(), other.server.kill()]);
+
+    await expect(server.restart(['--force-new-cluster'])).rejects.toThrow(
+      /--force-new-cluster: the log removes this member.*quorate snapshot save/,
+    );
+    const file = join(server.dataDir, 'saved.db');
+    await quorateOutput('snapshot', 'save', file, `--data-dir=${server.dataDir}`);
+    expect((await readFile(file)).includes('acknowledged')).toBe(true);
   });
 });

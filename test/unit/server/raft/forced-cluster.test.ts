@@ -75,7 +75,7 @@ describe('--force-new-cluster', () => {
     expect(changes[0] && decodeMember(changes[0].context)).toMatchObject({ id: 1n, isPromote: true });
   });
 
-  test('first adds the local member if it was removed', () => {
+  test('first adds the local member if the log lacks its addition', () => {
     const { changed, changes } = force({ confState: { ...NO_MEMBERS, voters: [2n] } });
     expect(changed).toEqual([
       [ConfChangeAddNode, 1n],
