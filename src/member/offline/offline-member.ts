@@ -30,6 +30,7 @@ import { openMemberState } from '../bootstrap/start.ts';
 import type { MvccStore } from '#core/mvcc/store.ts';
 import { threadVerifier } from '#adapters/workers/verify-thread.ts';
 import { lockIdle } from './idle-directory.ts';
+import { NoStateError } from './no-state.ts';
 import { replayLog } from './replay-log.ts';
 import { copySparse, linkOrCopy } from '#adapters/storage/atomic-files.ts';
 import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
@@ -88,7 +89,7 @@ async function saveTo(path: string, { snapshots }: LocalMember): Promise<void> {
   }
 }
 
-function summaryOf({ state }: LocalMember, { commit, ...last }: LogEnd): DirectorySummary {
+function summaryOf({ state }: LocalMember, { term, index, commit }: LogEnd): DirectorySummary {
   const { memberId, clusterId, cluster, store } = state;
   const members = cluster.members().map(({ id, name, isLearner }) => {
     return `${name === '' ? id.toString(16) : name}${isLearner ? ' (learner)' : ''}`;
@@ -97,7 +98,8 @@ function summaryOf({ state }: LocalMember, { commit, ...last }: LogEnd): Directo
     name: cluster.member(memberId)?.name ?? '',
     memberId: memberId.toString(16),
     clusterId: clusterId.toString(16),
-    ...last,
+    term,
+    index,
     commitIndex: commit,
     revision: store.currentRev,
     members: members.sort(),
@@ -109,6 +111,8 @@ interface LogEnd {
   readonly term: number;
   readonly index: number;
   readonly commit: number;
+  /** There was no WAL, so the start has founded a cluster with the default flags. */
+  readonly isBootstrap: boolean;
 }
 
 /** With `onLoss`, the copy is verified and repaired first. */
@@ -130,6 +134,7 @@ async function withOfflineMember<T>(
       onLoss: (warning: string) => onLoss(renamed(warning)),
     };
     const end = await settleLog({ ...deps, ...repairing }, directory.committedOnly);
+    if (end.isBootstrap) throw new NoStateError(dataDir);
     const member = await LocalMember.open(deps);
     try {
       await member.replay();
@@ -138,6 +143,7 @@ async function withOfflineMember<T>(
       await member.stop();
     }
   } catch (error) {
+    if (error instanceof NoStateError) throw error;
     const advice = codeOf(error) === 'EIO' && onLoss !== undefined ? ': --salvage saves what is readable' : '';
     throw new Error(`${renamed(messageOf(error))}${advice}`, { cause: error });
   } finally {
@@ -236,7 +242,7 @@ async function settleLog(deps: MemberDeps, committedOnly: boolean): Promise<LogE
     const { index, term } = entries.at(-1) ?? logStart;
     const isSettled = hardState.commit >= index;
     if (!isSettled && (!committedOnly || isOnlyVoter(state))) await appendState(state, { ...hardState, commit: index });
-    return { term, index, commit: hardState.commit };
+    return { term, index, commit: hardState.commit, isBootstrap: state.isBootstrap === true };
   } finally {
     await scope.close();
   }

@@ -4,6 +4,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { StoredSurvivors } from '#tools/cli/cluster/survivors.ts';
+import type { ClusterSettings } from '#tools/cluster/settings.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
@@ -102,4 +104,26 @@ test('`snapshot save --data-dir` and `inspect` exit with code 1 and an error for
   expect([exitCode, error]).toEqual([1, `Error: ${join(dir, 'none')} is no data directory: it has no folder member`]);
   const inspected = await runQuorate('inspect', join(dir, 'none'));
   expect([inspected.exitCode, inspected.out]).toEqual([1, expect.stringContaining('no directory could be read')]);
+});
+
+test('the empty database that a failed join leaves is no state, and does not hide the newest directory', async () => {
+  const blank = join(dir, 'blank');
+  await expect(startQuorate({ dataDir: blank, flags: ['--initial-cluster-state=existing'] })).rejects.toThrow(
+    'names no other member',
+  );
+  const saved = await runQuorate('snapshot', 'save', '--data-dir', blank, join(dir, 'blank.db'));
+  expect([saved.exitCode, saved.error]).toEqual([1, expect.stringContaining(`${blank} holds no state`)]);
+  const alone = await runQuorate('inspect', blank);
+  expect([alone.exitCode, alone.out]).toEqual([1, expect.stringContaining('no directory could be read')]);
+
+  const used = join(dir, 'used');
+  await (await startQuorate({ dataDir: used })).stop();
+  expect(await quorateOutput('inspect', blank, used)).toContain(`newest: ${used}`);
+
+  const warnings: string[] = [];
+  const report = { say: () => {}, note: () => {}, warn: (line: string) => warnings.push(line) };
+  const survey = (...paths: string[]) => new StoredSurvivors(paths, {} as ClusterSettings, {}, report).survey();
+  await expect(survey(blank)).rejects.toThrow('nothing has survived here');
+  expect(warnings).toEqual([expect.stringContaining(`${blank} holds no state`)]);
+  expect(await survey(blank, used)).toMatchObject({ candidates: [{ source: used }], newest: used });
 });

@@ -76,7 +76,11 @@ export class StoredSurvivors implements Survivors {
   async survey(): Promise<Survey> {
     const dirs = this.#paths.filter((path) => !isFile(path)).map((dir) => this.#pathsOf(dir));
     const { directories, newest } = await inspect(dirs, access);
-    const ordered = await this.#withBackup(directories, newest[0]);
+    for (const { found, isBlank } of directories) if (isBlank && typeof found === 'string') this.#report.warn(found);
+    const ordered = await this.#withBackup(
+      directories.filter(({ isBlank }) => !isBlank),
+      newest[0],
+    );
     const files = await Promise.all(this.#paths.filter(isFile).map(snapshotCandidate));
     this.#compared = ordered.candidates;
     // Wherever a snapshot comes from, it replaces the cluster with the newest state.

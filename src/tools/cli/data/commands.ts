@@ -104,12 +104,13 @@ function inspection(
     handler: async (args) => {
       let allReadable = true;
       const exitCode = await guarded(output, async () => {
-        const { inspect, inspectionText } = await import('./inspect.ts');
+        const { inspect, inspectionText, isUnreadable } = await import('./inspect.ts');
         const backupUrl = 'backup' in args ? text(args, 'backup') : undefined;
         // An unset shell variable must not skip the comparison.
         if (backupUrl === '') throw new BadArguments('--backup is empty');
         const inspection = await inspect(directoriesOf(args), await access(), backupUrl);
-        allReadable = inspection.directories.every(({ found }) => typeof found !== 'string');
+        const { directories } = inspection;
+        allReadable = !directories.some(isUnreadable) && directories.some(({ isBlank }) => !isBlank);
         return inspectionText(inspection, text(args, 'write-out') === 'json' ? 'json' : 'table');
       });
       ended(allReadable ? exitCode : 1);

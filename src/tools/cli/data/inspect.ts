@@ -5,6 +5,7 @@ import type { DirectoryAccess, DirectoryPaths, DirectorySummary } from '#core/po
 import { withTemporaryDirectory } from '../temporary-files.ts';
 import { textTable } from '../write-out.ts';
 import { nextStart, type NextStart } from '#member/offline/next-start.ts';
+import { NoStateError } from '#member/offline/no-state.ts';
 import { safeText } from '#core/base/key-text.ts';
 import { backupJson, backupLines, compareBackup, inspectBackup, type InspectedBackup } from './inspect-backup.ts';
 
@@ -12,6 +13,8 @@ export interface InspectedDirectory {
   readonly dir: string;
   /** The summary, or an error message if the directory cannot be read. */
   readonly found: DirectorySummary | string;
+  /** It holds no state, so it cannot be the newest. */
+  readonly isBlank?: boolean;
   readonly start: NextStart;
 }
 
@@ -32,10 +35,13 @@ export async function inspect(
 ): Promise<Inspection> {
   const directories: InspectedDirectory[] = [];
   for (const { dataDir: dir, walDir } of dirs) {
-    const found = await withTemporaryDirectory('inspect', (temporary) =>
+    const read = await withTemporaryDirectory('inspect', (temporary) =>
       access.summarize({ dataDir: dir, walDir, workDir: join(temporary, 'copy'), committedOnly: false }),
-    ).catch(messageOf);
-    directories.push({ dir, found, start: nextStart(dir, walDir) });
+    ).then(
+      (found) => ({ found }),
+      (error: unknown) => ({ found: messageOf(error), isBlank: error instanceof NoStateError }),
+    );
+    directories.push({ dir, ...read, start: nextStart(dir, walDir) });
   }
   const newest = newestOf(directories);
   if (backupUrl === undefined) return { directories, newest };
@@ -45,11 +51,15 @@ export async function inspect(
   return { directories, newest, backup: await compareBackup(await inspectBackup(backupUrl), survivor) };
 }
 
+export function isUnreadable({ found, isBlank }: InspectedDirectory): boolean {
+  return typeof found === 'string' && isBlank !== true;
+}
+
 /** Compares logs as a Raft election does: the later last term wins, then the higher index. */
 function newestOf(directories: readonly InspectedDirectory[]): readonly string[] {
   const read = directories.flatMap(({ dir, found }) => (typeof found === 'string' ? [] : [{ dir, ...found }]));
   // The unreadable directory may be the newest one.
-  if (read.length < directories.length) return [];
+  if (directories.some(isUnreadable)) return [];
   if (new Set(read.map(({ clusterId }) => clusterId)).size !== 1) return [];
   const sorted = read.sort((a, b) => b.term - a.term || b.index - a.index);
   return sorted
@@ -75,7 +85,7 @@ export async function inspectionText(inspection: Inspection, format: 'table' | '
     ...problems,
     ...directories.map(startLine),
     ...(backup === undefined ? [BACKUP_HINT] : backupLines(backup)),
-    (backup && backupVerdict(backup, newest)) ?? verdict(newest, rows.length, problems.length),
+    (backup && backupVerdict(backup, newest)) ?? verdict(newest, rows.length, directories.filter(isUnreadable).length),
   ].join('\n');
 }
 
