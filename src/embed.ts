@@ -125,6 +125,7 @@ interface Environment extends PeerNetworkDeps {
   readonly registry: MetricRegistry;
   readonly failures: FailureReports;
   readonly memory: MemoryPlan;
+  readonly monitor: MemoryMonitor;
 }
 
 async function openServer(config: ServerConfig, deps: StartParts, scope: Scope): Promise<RunningServer> {
@@ -154,7 +155,7 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
 
   const periodic = scope.child();
   const environment = { scope, periodic, failures, clock, logger, registry, metrics, names, tls: tls.peer, onUncaught };
-  const { member, backup } = await openMember(config, deps, { ...environment, memory });
+  const { member, backup } = await openMember(config, deps, { ...environment, memory, monitor });
   monitor.forwardedBytes = () => member.server.node.admission.forwardedBytes;
 
   const tracer = await callTracer(config, logger);
@@ -234,7 +235,7 @@ async function openMember(
 ): Promise<{ member: LocalMember; backup: OpenedBackup | undefined }> {
   const { scope, periodic, failures, clock, logger, registry, metrics } = environment;
   const { onFatal, onUncaught } = failures;
-  const platform = nodePlatform(config, environment.memory);
+  const platform = nodePlatform(config, environment);
   const network = httpPeerNetwork(config, environment);
   const staleCheck = await staleDataCheck(config, platform, { logger, onFatal });
   const backup = await openBackup(config, { scope, clock, logger, registry, staleCheck });
@@ -351,7 +352,7 @@ async function callTracer({ tracing }: ServerConfig, logger: RootLogger): Promis
 }
 
 /** The platform of a real server: Node's file system, LMDB and worker threads. */
-function nodePlatform({ unsafeNoFsync }: ServerConfig, memory: MemoryPlan): Platform {
+function nodePlatform({ unsafeNoFsync }: ServerConfig, { memory, monitor }: Environment): Platform {
   const time = new TimeBudget();
   const files = new NodeFileSystem({ unsafeNoFsync });
   const importOnMain = importHere(files, (path) =>
@@ -370,6 +371,7 @@ function nodePlatform({ unsafeNoFsync }: ServerConfig, memory: MemoryPlan): Plat
       (memory.hasImportThread ? importInThread : importOnMain)({ ...options, workingBytes: memory.importBytes }),
     volume: volumeSpace,
     memory,
+    wal: { checkGarbage: () => monitor.checkGarbage() },
     time,
     nonce: () => randomBytes(8).readBigUInt64BE(),
   };

@@ -1,9 +1,15 @@
-import { beforeEach, expect, test } from 'vitest';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { lacks, optional } from '../support/needs.ts';
+import { quorateCommand } from '../support/quorate-process.ts';
 import { campaignSeed, IS_FULL_LENGTH } from '../support/test-length.ts';
 import { runCampaign } from './campaign.ts';
-import { memoryLimitsUnavailable } from './memory/cluster.ts';
+import { memoryLimitsUnavailable, MIB } from './memory/cluster.ts';
+import type { Plan } from './memory/plan.ts';
 import { MemoryFaults } from './memory/round.ts';
+import { withStage } from './memory/stage.ts';
 
 /** Set by the release check. */
 const ROUNDS = Number(process.env['MEMORY_ROUNDS'] ?? 0);
@@ -31,6 +37,20 @@ test.for(fixed(['large-writes,bulk-load', 'large-gets,gateway', 'batched-gets', 
     expect(await runCampaign(faults, { seed: 1, rounds: 1, print: console.info })).toEqual([]);
   },
 );
+
+test('members with 256 MiB read a WAL of 300 MB at their start', { timeout: 300_000 }, async () => {
+  const logDir = mkdtempSync(join(tmpdir(), 'quorate-memory-start-'));
+  onTestFinished(() => rmSync(logDir, { recursive: true }));
+  const plan: Plan = { seed: 1, members: 3, memoryMib: 256, initialMib: 256, loads: ['resumed-watch'], conditions: [] };
+  await withStage(plan, quorateCommand(), logDir, async ({ cluster }) => {
+    let peakBytes = 0;
+    cluster.watchPeak(({ anonymousBytes }) => (peakBytes = anonymousBytes));
+    for (let start = 0; start < 3; start++) await cluster.restart(256 * MIB);
+    expect(peakBytes / MIB).toBeGreaterThan(32);
+    // Uncollected garbage adds about 70 MiB on an idle machine. On a busy one, it can exceed the limit.
+    expect(peakBytes / MIB).toBeLessThan(160);
+  });
+});
 
 /** 0.5.0 fails each of these. */
 const FITTING: readonly (readonly [number, string])[] = [

@@ -20,11 +20,12 @@ export interface Job<T> {
 /** A job written as a generator. Each `yield` is a point at which it may pause, and reports the units done since the last one. */
 export type Work<T> = Generator<number, T, undefined>;
 
-/** Runs the work without pausing. */
-export function runToEnd<T>(work: Work<T>): T {
+/** Runs the work without pausing, and calls `between` wherever it could pause. `between` must not throw. */
+export function runToEnd<T>(work: Work<T>, between?: () => void): T {
   for (;;) {
     const { done, value } = work.next();
     if (done === true) return value;
+    between?.();
   }
 }
 

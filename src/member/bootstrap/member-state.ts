@@ -94,8 +94,8 @@ export interface Platform extends LockPlatform {
   readonly volume?: ((dir: string) => ReturnType<StatVolume>) | undefined;
   /** About how much of the log is kept in memory. Default: as the memory plan says. */
   readonly logMemoryBytes?: number | undefined;
-  /** Settings of the log that no flag sets; tests use them. */
-  readonly wal?: Pick<WalOptions, 'segmentBytes' | 'fillAhead'> | undefined;
+  /** Settings of the log that no flag sets. */
+  readonly wal?: Pick<WalOptions, 'segmentBytes' | 'fillAhead' | 'checkGarbage'> | undefined;
 }
 
 export interface RepairOptions {

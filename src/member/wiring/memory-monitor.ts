@@ -36,6 +36,11 @@ export class MemoryMonitor {
     this.#cancelPoll = deps.clock.after(LIMIT_POLL_MS, () => this.#followLimit());
   }
 
+  /** For work that allocates much within one event-loop iteration. */
+  checkGarbage(): void {
+    this.#garbage?.check();
+  }
+
   close(): void {
     this.#cancelPoll();
     this.#garbage?.close();

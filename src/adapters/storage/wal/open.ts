@@ -1,6 +1,7 @@
 import { encodeMetadata, type MetadataInit } from '#core/gen/etcdserver.ts';
 import type { HardState } from '#core/gen/raftpb.ts';
 import { encodeSnapshot } from '#core/gen/walpb.ts';
+import { runToEnd } from '#core/ports/job.ts';
 import { WalError } from './errors.ts';
 import {
   FRAME_HEADER_BYTES,
@@ -13,7 +14,7 @@ import {
 } from './format.ts';
 import type { KeptWindow } from './log-assembler.ts';
 import { RecordEncoder } from './record-encoder.ts';
-import { listSegments, readWal, type WalContents } from './recovery.ts';
+import { listSegments, readWalInSteps, type WalContents } from './recovery.ts';
 import { SegmentFile } from './segment-file.ts';
 import { Wal } from './wal.ts';
 import type { WalOptions } from './wal-options.ts';
@@ -72,7 +73,8 @@ export function openWal(
   check?: (log: WalContents) => void,
 ): { wal: Wal; log: WalContents } {
   const { fs, dir, logger } = options;
-  const contents = readWal(fs, dir, from, { ...window, segmentBytes: options.segmentBytes ?? SEGMENT_BYTES });
+  const reading = readWalInSteps(fs, dir, from, { ...window, segmentBytes: options.segmentBytes ?? SEGMENT_BYTES });
+  const contents = runToEnd(reading, options.checkGarbage);
   check?.(contents);
   options.beforeChange?.(contents.metadata);
   if (contents.torn) {

@@ -31,6 +31,8 @@ export interface WalOptions {
    * this callback, a full disk fails the log like any other error.
    */
   readonly onDiskFull?: (() => void) | undefined;
+  /** Called between the steps of opening the log. They drop old entries, and no timer runs that could collect them. */
+  readonly checkGarbage?: (() => void) | undefined;
   /** Whether zeros are written ahead of the log's end. */
   readonly fillAhead?: boolean;
 }
