@@ -118,6 +118,14 @@ export class Cluster {
     if (kind === 'update') this.#checkUrls(member);
   }
 
+  /** Requires that checkChange has accepted the change. */
+  apply({ kind, member }: MemberChange): void {
+    if (kind === 'add') this.add(member);
+    else if (kind === 'promote') this.promote(member.id);
+    else if (kind === 'update') this.updatePeerURLs(member.id, member.peerURLs);
+    else this.remove(member.id);
+  }
+
   #checkUrls(member: Member): void {
     const others = [...this.#members.values()].filter(({ id }) => id !== member.id);
     const used = new Set(others.flatMap(({ peerURLs }) => [...peerURLs]));

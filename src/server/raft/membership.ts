@@ -128,27 +128,25 @@ export class Membership {
     return this.#deps.isLeader() || !this.#isRemovalKnown;
   }
 
-  #applyChange({ kind, member }: MemberChange): void {
+  #applyChange(change: MemberChange): void {
     const { cluster, transport, memberId, clock, logger } = this.#deps;
+    const { kind, member } = change;
     const id = member.id.toString(16);
+    cluster.apply(change);
     switch (kind) {
       case 'add':
-        cluster.add(member);
         this.#addPeer(member);
         logger.info('added member', { id, 'peer-urls': member.peerURLs, learner: member.isLearner });
         return;
       case 'promote':
-        cluster.promote(member.id);
         logger.info('promoted member', { id });
         return;
       case 'update':
-        cluster.updatePeerURLs(member.id, member.peerURLs);
         if (member.id === memberId) transport.updateSelf(member.peerURLs);
         else transport.updatePeer(member.id, member.peerURLs);
         logger.info('updated member', { id, 'peer-urls': member.peerURLs });
         return;
       case 'remove':
-        cluster.remove(member.id);
         logger.info('removed member', { id });
         if (member.id === memberId) this.#leaveWhenPossible();
         else clock.after(PEER_REMOVAL_DELAY_MS, () => transport.removePeer(member.id));

@@ -29,10 +29,6 @@ function tryChange(cluster: Cluster, change: MemberChange, learnersMax: number):
     if (error instanceof EtcdError) return false;
     throw error;
   }
-  const { kind, member } = change;
-  if (kind === 'add') cluster.add(member);
-  else if (kind === 'promote') cluster.promote(member.id);
-  else if (kind === 'update') cluster.updatePeerURLs(member.id, member.peerURLs);
-  else cluster.remove(member.id);
+  cluster.apply(change);
   return true;
 }
