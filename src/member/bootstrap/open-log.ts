@@ -117,7 +117,8 @@ export async function markSnapshotInWal(
   { index, term, confState }: SnapshotMetadata,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<void> {
-  const { wal, log } = openWal(options, undefined);
+  // Hundreds of megabytes of entries may wait for the snapshot, and none is needed here.
+  const { wal, log } = openWal(options, undefined, { bytesMax: 0 });
   const { term: current, vote, commit } = log.hardState;
   // A vote is valid only in its term. Entries after the snapshot that arrived before the shutdown are kept.
   const hardState = {
