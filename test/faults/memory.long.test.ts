@@ -65,6 +65,7 @@ const FITTING: readonly (readonly [number, string])[] = [
   [640, 'many-connections,raised-limit'],
   [512, 'many-connections,tls,lowered-limit'],
   [320, 'many-connections,tls,lowered-limit'],
+  [256, 'many-connections,tls'],
 ];
 
 test.for(fixed(FITTING))(

@@ -139,7 +139,7 @@ export class ClientListener {
       open.delete(socket);
       this.#openHere--;
     });
-    const fitting = pool?.standing.isFull === true ? open.size - 1 : Infinity;
+    const fitting = pool?.admitsConnection === false ? open.size - 1 : Infinity;
     const max = Math.min(DESCRIPTORS_MAX, fitting);
     if (open.size <= max || this.#openHere <= OWN_CONNECTIONS_MIN) return;
     pool?.evictor.noteRefusal(this);

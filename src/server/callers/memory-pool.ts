@@ -32,8 +32,8 @@ const HEADROOM_SHARE = 1 / 4;
 /** While `calls` is full, each connection may still use an equal part of this many floors. */
 const CALL_RESERVE_FLOORS = 4;
 /**
- * `calls` may overdraw the pool by up to this share of it, for what the waiting lanes have taken from the spare memory.
- * They return it soon, and a burst of large writes would otherwise have small ones refused.
+ * `calls` may overdraw the pool by up to this share of it, for write buffers, socket buffers, and what the waiting lanes
+ * have taken from the spare memory. A burst of large requests or responses would otherwise have small calls refused.
  */
 const CALL_OVERDRAFT_SHARE = 1 / 4;
 /**
@@ -53,6 +53,11 @@ const RESPONSE_FLOORS_MIN = 3;
  * calls, or stalled clients, would lock out new connections such as health probes.
  */
 const STANDING_SHARE_MIN = 1 / 4;
+/**
+ * TLS buffers may exceed the limit of `standing` by this share of the pool. That limit keeps memory for the other lanes,
+ * and is reached before the process is under pressure.
+ */
+const TLS_OVERDRAFT_SHARE = 1 / 8;
 /** Streaming calls count as standing while that lane is below half of the pool, and below this size. */
 const STANDING_STREAMS_BYTES_MAX = 512 * MIB;
 /** Memory that was charged without a wait exhausts the pool at this multiple of its size, or of the calls' maximum. */
@@ -176,9 +181,8 @@ export class MemoryPool implements LaneOwner {
 
   /** The largest response that can be built whole, once the lanes that wait have retreated to their floors. */
   get responseBytesMax(): number {
-    const passingBytes = this.writeBuffers.bytes + this.spareWriteBuffers.bytes + this.#outsideBytes;
-    const overdraftBytes = Math.min(passingBytes, this.#sizeBytes * RESPONSE_OVERDRAFT_SHARE * this.#lentShare);
-    return Math.floor(this.#wholeBytesMax(this.#returnableBytes + overdraftBytes));
+    const overdraftBytes = Math.min(this.#passingBytes, this.#sizeBytes * RESPONSE_OVERDRAFT_SHARE * this.#lentShare);
+    return Math.floor(this.#wholeBytesMax(this.#returnableBytes + this.#surplusBytes + overdraftBytes));
   }
 
   /** What a long response needs while only the other lanes keep it waiting. They stop borrowing that much. */
@@ -191,9 +195,14 @@ export class MemoryPool implements LaneOwner {
     return this.#lentShare < 1;
   }
 
+  /** Whether a new connection, already charged, may stay. */
+  get admitsConnection(): boolean {
+    return this.standing.usedBytes < this.standing.limitBytes + (this.isPressed ? 0 : this.#tlsOverdraftBytes);
+  }
+
   /** Watches may take a little more than connections, so that a crowd of those does not lock out the open ones. */
   get admitsWatch(): boolean {
-    return this.standing.usedBytes < this.standing.limitBytes + this.floorBytes;
+    return this.standing.usedBytes < this.standing.limitBytes + this.#tlsOverdraftBytes + this.floorBytes;
   }
 
   /** Whether a connection that holds `bytes` for its other calls may begin one more. */
@@ -252,7 +261,7 @@ export class MemoryPool implements LaneOwner {
 
   /** Whether the lane holds so much without a permit's wait that the member is in danger. */
   isExhaustedBy(lane: Lane): boolean {
-    if (this.#usedBytes > EXHAUSTED_FACTOR * this.#sizeBytes) return lane.isFull;
+    if (this.#usedBytes - this.#surplusBytes > EXHAUSTED_FACTOR * this.#sizeBytes) return lane.isFull;
     const { waits, bytesMax } = this.#ruleOf(lane);
     return !waits && lane.usedBytes > EXHAUSTED_FACTOR * bytesMax;
   }
@@ -338,14 +347,38 @@ export class MemoryPool implements LaneOwner {
     return this.lanes.reduce((sum, lane) => sum + (this.#ruleOf(lane).waits ? this.#borrowedBy(lane) : 0), 0);
   }
 
+  /** Data on its way to or from clients. */
+  get #passingBytes(): number {
+    return this.writeBuffers.bytes + this.#outsideBytes;
+  }
+
+  /** TLS cannot return the write buffers that it took from the spare memory, so only pressure lets them cause a refusal. */
+  get #surplusBytes(): number {
+    return this.spareWriteBuffers.bytes * this.#lentShare;
+  }
+
   /** The waiting lanes could hold the first part without spare memory. Pressure ends the overdraft. */
   get #callOverdraftBytes(): number {
     if (this.isPressed) return 0;
     const shareBytes = this.#sizeBytes * CALL_OVERDRAFT_SHARE;
     const returnableBytes = this.#returnableBytes;
+    const bufferBytes = Math.max(0, returnableBytes - shareBytes) + this.#passingBytes + this.#surplusBytes;
     // Together with a long response's overdraft, it would exhaust the pool.
-    const takenBytes = Math.max(0, this.longReads.usedBytes - this.#wholeBytesMax(returnableBytes));
-    return Math.max(0, Math.min(returnableBytes - shareBytes, shareBytes - takenBytes));
+    const takenBytes = Math.max(
+      0,
+      this.longReads.usedBytes - this.#wholeBytesMax(returnableBytes + this.#surplusBytes),
+    );
+    return Math.max(0, Math.min(bufferBytes, shareBytes - takenBytes));
+  }
+
+  get #tlsOverdraftBytes(): number {
+    const heapLeftBytes = this.#standingBytesMax - this.standing.limitBytes;
+    return Math.min(this.tlsBuffers.bytes, this.#sizeBytes * TLS_OVERDRAFT_SHARE, heapLeftBytes);
+  }
+
+  /** What V8's heap allows, plus the buffers outside it. */
+  get #standingBytesMax(): number {
+    return this.#objectBytesMax + this.writeBuffers.bytes + this.spareWriteBuffers.bytes + this.tlsBuffers.bytes;
   }
 
   /** The free memory that lanes which can wait must leave. */
@@ -362,10 +395,8 @@ export class MemoryPool implements LaneOwner {
   /** Pressure does not reduce the share: the allocator may keep freed memory for good, which must not lock out clients. */
   #standingLimit(shareBytes: number): number {
     const leastBytes = this.#sizeBytes * STANDING_SHARE_MIN * (1 + this.#lentShare);
-    // TLS cannot return the write buffers that it took from the spare memory, so they must not displace connections.
-    const surplusBytes = this.spareWriteBuffers.bytes;
-    const bytes = Math.max(this.floorBytes + shareBytes, leastBytes) + surplusBytes * this.#lentShare;
-    return Math.min(bytes, this.#objectBytesMax + this.writeBuffers.bytes + surplusBytes + this.tlsBuffers.bytes);
+    const bytes = Math.max(this.floorBytes + shareBytes, leastBytes) + this.#surplusBytes;
+    return Math.min(bytes, this.#standingBytesMax);
   }
 
   /** The largest response, once `returnedBytes` are free too. */

@@ -172,7 +172,6 @@ test('crowds that keep `reads` and `chunks` at their floors neither shrink nor s
 
 test.for<[string, (pool: MemoryPool, bytes: number) => void]>([
   ['write buffers', (pool, bytes) => pool.writeBuffers.resize(bytes)],
-  ['spare write buffers', (pool, bytes) => pool.spareWriteBuffers.resize(bytes)],
   ['socket buffers', (pool, bytes) => pool.noteProcessUse(0, bytes)],
 ])('%s up to an eighth of the pool neither shrink nor starve the largest response', ([, hold]) => {
   const { clock, pool, granted, wait } = rig();
@@ -183,6 +182,32 @@ test.for<[string, (pool: MemoryPool, bytes: number) => void]>([
   wait(pool.longReads, 70, 'long');
   clock.advance(0);
   expect([pool.responseBytesMax, granted]).toEqual([70 * MIB, ['long']]);
+});
+
+test('spare write buffers of any size neither shrink nor starve the largest response, nor exhaust the pool with it', () => {
+  const { clock, pool, granted, wait } = rig();
+  pool.standing.charge(2 * MIB);
+  pool.spareWriteBuffers.resize(38 * MIB);
+  wait(pool.longReads, 70, 'long');
+  clock.advance(0);
+  expect([pool.responseBytesMax, granted]).toEqual([70 * MIB, ['long']]);
+  expect([pool.longReads.usedBytes, pool.isExhaustedBy(pool.longReads)]).toEqual([70 * MIB, false]);
+  pool.noteProcessUse(0.9);
+  expect(pool.isExhaustedBy(pool.longReads)).toBe(true);
+});
+
+test.for<[string, (pool: MemoryPool, bytes: number) => unknown]>([
+  ['write buffers', (pool, bytes) => pool.writeBuffers.resize(bytes)],
+  ['spare write buffers', (pool, bytes) => pool.spareWriteBuffers.resize(bytes)],
+  ['socket buffers', (pool, bytes) => pool.noteProcessUse(0, bytes)],
+])('%s up to a quarter of the pool leave calls their limit', ([, hold]) => {
+  const { pool } = rig();
+  pool.standing.charge(2 * MIB);
+  const { limitBytes } = pool.calls;
+  hold(pool, 20 * MIB);
+  expect(pool.calls.limitBytes).toBeGreaterThanOrEqual(limitBytes);
+  // A much higher limit than an idle member's would not protect V8's heap.
+  expect(pool.calls.limitBytes).toBeLessThanOrEqual(limitBytes + 2.5 * MIB);
 });
 
 test('the overdrafts of the largest response and of a burst of calls do not exhaust the pool together', () => {
@@ -214,6 +239,33 @@ test('a crowd of connections leaves memory for the watches of those that are ope
   expect([pool.standing.isFull, pool.admitsWatch, pool.tryAddStream(1)]).toEqual([true, true, undefined]);
   pool.standing.charge(2 * MIB);
   expect(pool.admitsWatch).toBe(false);
+});
+
+test.for([
+  { tlsMib: 0, overMib: 1, use: 0.6, connection: false, watch: true },
+  { tlsMib: 40, overMib: 9, use: 0.6, connection: true, watch: true },
+  { tlsMib: 40, overMib: 9, use: 0.75, connection: false, watch: true },
+  { tlsMib: 40, overMib: 11, use: 0.6, connection: false, watch: true },
+  { tlsMib: 40, overMib: 13, use: 0.6, connection: false, watch: false },
+])(
+  '$overMib MiB above the limit, with $tlsMib MiB of TLS buffers and $use of the memory: connection $connection, watch $watch',
+  ({ tlsMib, overMib, use, connection, watch }) => {
+    const { pool } = rig();
+    pool.tlsBuffers.resize(tlsMib * MIB);
+    pool.standing.charge(pool.standing.limitBytes + (overMib - tlsMib) * MIB);
+    pool.noteProcessUse(use);
+    expect([pool.admitsConnection, pool.admitsWatch]).toEqual([connection, watch]);
+  },
+);
+
+test("after a raised limit, TLS connections still cannot exceed V8's heap", () => {
+  const { pool } = rig();
+  pool.resize(8000 * MIB, 100 * MIB);
+  pool.tlsBuffers.resize(150 * MIB);
+  const objects = pool.standing.charge(99 * MIB);
+  expect(pool.admitsConnection).toBe(true);
+  objects.resize(100 * MIB);
+  expect(pool.admitsConnection).toBe(false);
 });
 
 test('what the other lanes have borrowed does not lock out new connections', () => {
