@@ -143,7 +143,11 @@ export class ReadAdmission {
       // Chunks need no slot either.
       if (mayChunk && bytes > Math.max(READ_BYTES_MAX, this.#pool.spareBytes)) throw RESPONSE_TOO_LARGE;
     }
-    return this.#repeat(caller, mayChunk, (attempt) => this.#jobs.run(countedJob(attempt, make(), Infinity)));
+    return this.#repeat(caller, mayChunk, async (attempt) => {
+      const isShortage = this.#pool.spareBytes < attempt.bytesMax;
+      if (mayChunk && isShortage && estimate !== undefined) await this.#checkFits(caller, estimate, attempt.bytesMax);
+      return this.#jobs.run(countedJob(attempt, make(), Infinity));
+    });
   }
 
   /** Like run(), for a read on a worker thread. Resolves to undefined if `begin` returns undefined. */
@@ -161,6 +165,13 @@ export class ReadAdmission {
         read.close();
       }
     });
+  }
+
+  /** Each long response of a crowd would otherwise build and drop megabytes, which forces garbage collections. */
+  async #checkFits({ connection }: Caller, estimate: Estimate, bytesMax: number): Promise<void> {
+    const bytes = await this.#jobs.run(estimate({ keysMax: SHORT_UNITS, bytesMax }));
+    if (bytes <= READ_BYTES_MAX) return;
+    if (bytes > bytesMax || !this.#pool.longReads.admits(bytes, connection)) throw RESPONSE_TOO_LARGE;
   }
 
   /** A short read must not queue behind long ones. It learns its size before it waits for memory, so it can overtake. */

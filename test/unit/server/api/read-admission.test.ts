@@ -215,6 +215,25 @@ describe('with 80 MB', () => {
   );
 
   it.each([
+    { bytes: 6e6, lane: 'standing', builds: 1, result: 'whole' },
+    { bytes: 9e6, lane: 'standing', builds: 0, result: RESPONSE_TOO_LARGE },
+    { bytes: 6e6, lane: 'longReads', builds: 0, result: RESPONSE_TOO_LARGE },
+    { bytes: 1e6, lane: 'longReads', builds: 1, result: 'whole' },
+  ] as const)('while $lane fills half the pool, a range of $bytes bytes is built $builds times', async (row) => {
+    const { pool, reads, settle } = rig(80e6);
+    pool[row.lane].charge(40e6);
+    let builds = 0;
+    const make = () => {
+      builds++;
+      return { heldBytes: row.bytes, step: () => true, result: () => 'whole', close: () => {} };
+    };
+    const estimate = () => ({ step: () => true, result: () => row.bytes, close: () => {} });
+    const result = reads.run(new Client('a'), make, true, estimate).catch((error: unknown) => error);
+    await settle();
+    expect([await result, builds]).toEqual([row.result, row.builds]);
+  });
+
+  it.each([
     [false, [15e6, 60e6]],
     [true, [15e6, RESPONSE_TOO_LARGE]],
   ])('if the process is full (%s), a huge response is refused although the pool has room', async (isFull, expected) => {
