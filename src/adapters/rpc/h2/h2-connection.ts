@@ -68,6 +68,7 @@ const INPUT_DELAY_SHARE = 0.96;
 export interface ConnectionOwner {
   readonly options: ResolvedTransportOptions;
   readonly writeScheduler: WriteScheduler;
+  receivedGoAway(connection: H2Connection, code: number): void;
   closed(connection: H2Connection): void;
 }
 
@@ -343,7 +344,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
       case FrameType.Goaway:
         if (streamId !== 0) throw protocolError('GOAWAY on a stream');
         if (end - start < 8) throw frameSizeError('GOAWAY', end - start);
-        return;
+        return this.#owner.receivedGoAway(this, buf.readUInt32BE(start + 4));
       case FrameType.PushPromise:
         throw protocolError('PUSH_PROMISE from a client');
       default:
