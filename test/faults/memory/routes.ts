@@ -1,7 +1,7 @@
 /** What lies between the clients and a member: a distant link, then HAProxy. A plan may have either, both or none. */
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { freePorts } from '../../support/free-port.ts';
@@ -24,6 +24,16 @@ defaults
   timeout client 1h
   timeout server 1h
 `;
+
+/**
+ * Whether HAProxy has ended a connection with INTERNAL_ERROR, in a version that does so for correct responses
+ * (https://github.com/haproxy/haproxy/issues/2388).
+ */
+export function hasProxyFailed({ logDir }: Stage, { name }: ClusterMember): boolean {
+  const isAffected = /^HAProxy version 2\.6\.(\d|1[0-6])\b/.test(execFileSync('haproxy', ['-v'], { encoding: 'utf8' }));
+  const log = readFileSync(join(logDir, `${name}.log`), 'utf8');
+  return isAffected && /"a client reported an HTTP\/2 connection error".*"code":2\b/.test(log);
+}
 
 export interface Route {
   readonly grpcUrl: string;

@@ -17,7 +17,7 @@ import { burdenFollower } from './follower.ts';
 import { type Condition, LOADS, type Plan } from './plan.ts';
 import { withPriority } from './priority.ts';
 import { type ProbeReport, probesOf, startProbes } from './probes.ts';
-import { type Route, type Routes, withRoutes } from './routes.ts';
+import { hasProxyFailed, type Route, type Routes, withRoutes } from './routes.ts';
 import type { Stage } from './stage.ts';
 import { type Outcome, type ProbeTimes, timesText } from './verdict.ts';
 
@@ -301,6 +301,19 @@ export class Trial {
     return this.#has('proxy') && hasExpired && lines?.every((line) => line.includes('RST_STREAM on stream 0')) === true;
   }
 
+  /** HAProxy's bug hits etcd and earlier releases too, by chance. A control that escapes it therefore proves nothing. */
+  #judgeDisconnections(member: ClusterMember): void {
+    if (!this.#has('proxy') || !hasProxyFailed(this.#stage, member)) {
+      this.#violations.add(`${member.name} has disconnected a client below the limit on connections`);
+      return;
+    }
+    this.#options.note(`HAProxy has ended a connection to ${member.name} with INTERNAL_ERROR`);
+    this.#disconnecting.delete(member.name);
+    // The counts do not tell which member a lost call went to.
+    if (this.#disconnecting.size > 0) return;
+    for (const what of this.#unserved) if (what.endsWith(DISCONNECTED)) this.#unserved.delete(what);
+  }
+
   async #checkRefusals(member: ClusterMember): Promise<void> {
     const { cluster } = this.#stage;
     const refusals = await cluster.samples(member, 'quorate_client_refusals_total');
@@ -321,8 +334,7 @@ export class Trial {
         this.#unserved.add(what);
       }
     }
-    if (this.#disconnecting.has(member.name) && refusals.get('connections') === 0)
-      this.#violations.add(`${member.name} has disconnected a client below the limit on connections`);
+    if (this.#disconnecting.has(member.name) && refusals.get('connections') === 0) this.#judgeDisconnections(member);
     if (this.#installing.has(member.name) && (await cluster.snapshotsReceived(member)) === 0)
       this.#violations.add(`${member.name} has ended a read for a snapshot, and has received none`);
   }
