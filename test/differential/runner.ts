@@ -69,8 +69,9 @@ export class Runner {
   #observed = 1n;
   #pastWatchCreatedAt = 0;
   #softCompactionAt = 0;
-  /** The last compaction known to be complete. */
+  /** The last compaction known to be complete, and the last one known to be on disk. */
   #compactionDoneAt = 0n;
+  #compactionFlushedAt = 0n;
 
   constructor(a: Side, b: Side) {
     this.#a = a;
@@ -153,6 +154,8 @@ export class Runner {
 
   async #beforeCompaction(): Promise<void> {
     await this.#sync();
+    // Neither server keeps the hash of a compaction that it accepted while the previous one was running.
+    await this.#compactionsDone();
     const since = Date.now() - this.#pastWatchCreatedAt;
     if (since < CATCH_UP_MS) await sleep(CATCH_UP_MS - since);
   }
@@ -298,10 +301,7 @@ export class Runner {
     if (watch.from <= this.#current) watch.from = this.#current + 1n;
   }
 
-  /**
-   * Waits until both servers have completed and persisted the last compaction. A compaction that is resumed after a
-   * restart keeps its hash for that revision, whereas one that completed before the restart does not.
-   */
+  /** Waits until both servers have completed the last compaction, which shows in the hash that they keep. */
   async #compactionsDone(): Promise<void> {
     const revision = this.#compacted;
     if (revision <= this.#compactionDoneAt) return;
@@ -314,6 +314,13 @@ export class Runner {
     while (Date.now() < deadline && !(await Promise.all([stored(this.#a), stored(this.#b)])).every(Boolean)) {
       await sleep(50);
     }
+  }
+
+  /** A compaction that is resumed after a restart keeps its hash, whereas one that completed before it does not. */
+  async #compactionsFlushed(): Promise<void> {
+    if (this.#compacted <= this.#compactionFlushedAt) return;
+    this.#compactionFlushedAt = this.#compacted;
+    await this.#compactionsDone();
     await sleep(FLUSHED_MS);
   }
 
@@ -322,7 +329,7 @@ export class Runner {
     // If etcd is killed before its next backend commit (every 100 ms), it may replay the tail of its log with a
     // different outcome, for example a put on a lease that was granted later. Other tests cover crashes in that window.
     await sleep(300);
-    await this.#compactionsDone();
+    await this.#compactionsFlushed();
     this.#watches.length = 0;
     await Promise.all([this.#a.restart(), this.#b.restart()]);
     await this.#observe();
