@@ -16,6 +16,7 @@ it.each(SEEDS)(
     const faults = new BackupFaults(MARGIN);
     expect(await runCampaign(faults, { seed, rounds: ROUNDS })).toEqual([]);
     expect(faults.reports).toHaveLength(ROUNDS);
-    expect(faults.reports.every(({ restoredRevision }) => restoredRevision > 1)).toBe(true);
+    // A crash just after a history's first write may leave only revision 1. Each round checks the age of what is lost.
+    expect(Math.max(...faults.reports.map(({ restoredRevision }) => restoredRevision))).toBeGreaterThan(1);
   },
 );
