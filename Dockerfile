@@ -13,7 +13,7 @@
 #   docker build --secret id=npmrc,src=$HOME/.npmrc --secret id=ca,src=/etc/ssl/certs/ca-certificates.crt -t quorate .
 #
 # docs/kubernetes.md describes its use in Kubernetes.
-ARG NODE_IMAGE=node:24.23.0-bookworm-slim
+ARG NODE_IMAGE=node:26.15.1-bookworm-slim
 # The source of etcdctl and etcdutl in the targets kubeadm and drop-in. The default target does not pull it.
 ARG ETCD_IMAGE=gcr.io/etcd-development/etcd:v3.7.5
 

@@ -21,8 +21,8 @@ export default defineConfig({
     setupFiles: ['test/support/equal-bytes.ts'],
     // Servers inherit it.
     env: { QUORATE_POISON_BUFFERS: '1' },
-    // grpc-js sends an IP address as the TLS server name, and a test counts objects with the experimental v8.queryObjects().
-    execArgv: ['--disable-warning=DEP0123', '--disable-warning=ExperimentalWarning'],
+    // A test counts objects with the experimental v8.queryObjects().
+    execArgv: ['--disable-warning=ExperimentalWarning'],
     reporters: [new SummaryReporter(), process.env['TEST_REPORTER'] ?? 'minimal'],
     // More workers than cores, because many tests wait for processes and timers.
     maxWorkers: 3,

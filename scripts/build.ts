@@ -55,7 +55,7 @@ const shared = {
   write: false,
   platform: 'node',
   format: 'esm',
-  target: 'node22',
+  target: 'node26',
   charset: 'ascii',
   minifyWhitespace: true,
   minifySyntax: true,

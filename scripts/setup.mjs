@@ -1,6 +1,6 @@
 /**
  * Prepares what `npm start` and `npm test` need: the locked dependencies, including the pinned Node, and the bundle. It
- * is plain JavaScript for Node 20.10 or later. It prints each step, and skips those that are up to date.
+ * is plain JavaScript, and runs on the machine's Node. It prints each step, and skips those that are up to date.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';

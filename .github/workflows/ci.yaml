@@ -25,9 +25,11 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - name: Install the key of Debian's etcd package
         run: sudo apt-get update -qq && sudo apt-get install -y -qq debian-archive-keyring
+      - name: Select a compiler that knows C23
+        run: sudo ln -s /usr/bin/gcc-14 /usr/local/bin/cc
       - name: Run the part as root
         run: sudo env "PATH=$PATH" bash .ci/run "$PART"
         env:
@@ -46,6 +48,9 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
+      - name: Select a compiler that knows C23
+        if: runner.os == 'Linux'
+        run: sudo ln -s /usr/bin/gcc-14 /usr/local/bin/cc
       # As on a newcomer's machine, a test whose tool is missing is skipped.
       - run: env -u CI npm test

@@ -23,13 +23,13 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
           package-manager-cache: false
       - name: Check that the tag names the package's version
         run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json)"
       - run: npm ci --ignore-scripts
-      - name: Install the emulator that builds the arm64 image
-        run: sudo apt-get update && sudo apt-get install -y qemu-user-static
+      - name: Install the emulator that builds the arm64 image, and that archive's libatomic
+        run: sudo apt-get update && sudo apt-get install -y qemu-user-static libatomic1-arm64-cross
       - run: npm run release -- --kubeadm
       # A maintainer publishes the draft once `npm run release:check` has passed.
       - name: Create a draft release

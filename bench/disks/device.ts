@@ -57,7 +57,7 @@ export function restartWithOwnMounts(): void {
 export function compile(name: 'slow-device' | 'lock-files', dir: string): string {
   const program = join(dir, name);
   const fuse = run('pkg-config', '--cflags', '--libs', 'fuse3').split(/\s+/);
-  run('cc', '-O2', '-o', program, join(import.meta.dirname, `${name}.c`), ...fuse);
+  run('cc', '-std=gnu23', '-O2', '-o', program, join(import.meta.dirname, `${name}.c`), ...fuse);
   return program;
 }
 

@@ -18,7 +18,7 @@ export async function bundle(version: string): Promise<string> {
     bundle: true,
     platform: 'node',
     format: 'esm',
-    target: 'node22',
+    target: 'node26',
     minifySyntax: true,
     logLevel: 'warning',
     plugins: version === WORKING_TREE ? [] : [sourcesIn(extract(name))],

@@ -120,7 +120,6 @@ async function replay({ kind, directory }: Task): Promise<object> {
 
 // As in src/entry/launch.ts.
 setFlagsFromString('--page-promotion-threshold=50');
-if (process.versions.v8.startsWith('13.')) setFlagsFromString('--no-separate-gc-phases');
 setFlagsFromString('--heap-growing-percent=300');
 
 const task = JSON.parse(process.argv[2] ?? '') as Task;

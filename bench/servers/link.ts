@@ -19,7 +19,7 @@ export class Link {
   /** Compiles the relay into `dir`, which needs `cc`. */
   static async open(dir: string, roundTripMs: number, routes: readonly Route[]): Promise<Link> {
     const program = join(dir, 'link');
-    await promisify(execFile)('cc', ['-pthread', '-o', program, join(import.meta.dirname, 'link.c')]);
+    await promisify(execFile)('cc', ['-std=gnu23', '-pthread', '-o', program, join(import.meta.dirname, 'link.c')]);
     const ports = routes.flatMap(({ listenPort, targetPort }) => [listenPort, targetPort]);
     const delayMicros = Math.round((roundTripMs * 1000) / 2);
     const child = spawn(program, [delayMicros, ...ports].map(String), { stdio: ['ignore', 'pipe', 'inherit'] });

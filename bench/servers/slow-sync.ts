@@ -15,7 +15,7 @@ export class SlowSync {
   /** Compiles the wrapper into `dir`. Returns the reason if this machine cannot run it. */
   static create(dir: string): SlowSync | string {
     const slowSync = new SlowSync(dir);
-    const compile = ['cc', '-pthread', '-o', slowSync.#program, join(import.meta.dirname, 'slow-sync.c')];
+    const compile = ['cc', '-std=gnu23', '-pthread', '-o', slowSync.#program, join(import.meta.dirname, 'slow-sync.c')];
     for (const [file = '', ...args] of [compile, [...slowSync.wrapper(0), 'true']]) {
       const { status, error, stderr } = spawnSync(file, args, { encoding: 'utf8' });
       if (status !== 0) return `syncs cannot be delayed here: ${error?.message ?? stderr}`;

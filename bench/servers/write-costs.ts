@@ -24,7 +24,15 @@ export class WriteCosts {
   constructor({ dir, kind }: CaseContext) {
     if (kind === 'etcd') return;
     const library = join(dir, 'count-allocations.so');
-    execFileSync('cc', ['-O2', '-shared', '-fPIC', '-o', library, join(import.meta.dirname, 'count-allocations.c')]);
+    execFileSync('cc', [
+      '-O2',
+      '-std=gnu23',
+      '-shared',
+      '-fPIC',
+      '-o',
+      library,
+      join(import.meta.dirname, 'count-allocations.c'),
+    ]);
     this.#file = join(dir, 'allocations');
     writeFileSync(this.#file, Buffer.alloc(8));
     this.wrapper = ['env', `LD_PRELOAD=${library}`, `ALLOCATIONS_FILE=${this.#file}`];

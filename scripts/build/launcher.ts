@@ -8,11 +8,18 @@ import nodeOptions from '../node-options.json' with { type: 'json' };
 /** The `node` on the PATH, whose version is unknown. */
 const ANY_NODE = 'node';
 
-/** `node` and `bundle` are shell expressions, in which $dir is the script's own folder. */
-export function launcherScript(node: string, bundle: string): string {
+/**
+ * `node` and `bundle` are shell expressions, in which $dir is the script's own folder. `libraryDir` names a folder
+ * beside Node with shared libraries.
+ */
+export function launcherScript(node: string, bundle: string, libraryDir?: string): string {
   // A Node that is too old rejects the options. Without them it gets far enough for the bundle to name the version it needs.
   const versionCheck = `node --disable-sigusr1 --version >/dev/null 2>&1 || exec node "${bundle}" "$@"\n`;
   const defaults = Object.entries(nodeEnvironment).map(([name, value]) => `${name}="\${${name}-${value}}"`);
+  // The dynamic loader expands $ORIGIN to each executable's folder, so the tools that quorate runs keep their own libraries.
+  if (libraryDir !== undefined) {
+    defaults.push(`LD_LIBRARY_PATH="\${LD_LIBRARY_PATH:+$LD_LIBRARY_PATH:}"'$ORIGIN/${libraryDir}'`);
+  }
   return `#!/bin/sh
 trap '' USR1
 # Node undoes nohup. A child that survives SIGHUP shows that the signal is ignored.

@@ -6,7 +6,7 @@ set -euo pipefail
 
 repo="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
 image="$(sed -n 's/^ARG NODE_IMAGE=//p' "$repo/Dockerfile")"
-packages=(libstdc++6 dash bash coreutils grep sed tar base-files)
+packages=(libatomic1 libstdc++6 dash bash coreutils grep sed tar base-files)
 
 say() { printf 'base-image: %s\n' "$*" >&2; }
 

@@ -1,4 +1,4 @@
-/** Describes the files that the image takes from its Debian base, so that scanners find their packages. */
+/** Describes the files that the image and the archive take from Debian, so that scanners find their packages. */
 import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
@@ -13,7 +13,7 @@ const COMMON_LICENCES = '/usr/share/common-licenses';
 /** Copies the records and licences of the packages that own `files` into `rootFs`, and returns those packages. */
 export function describePackages(files: readonly string[], rootFs: string): Component[] {
   if (!existsSync(join(DPKG, 'status'))) {
-    console.warn(`the base image has no ${DPKG}/status: the SBOM will omit its libraries`);
+    console.warn(`this system has no ${DPKG}/status: the SBOM will omit its libraries`);
     return [];
   }
   const copy = (path: string): void => copyFile(realpathSync(path), join(rootFs, path));
@@ -47,7 +47,7 @@ function ownersOf(files: readonly string[]): string[] {
   }
   const records = files.map((file) => {
     const record = owners.get(withoutUsr(realpathSync(file)));
-    if (record === undefined) throw new Error(`no package of the base image owns ${file}`);
+    if (record === undefined) throw new Error(`no package of this system owns ${file}`);
     return record;
   });
   return [...new Set(records)];

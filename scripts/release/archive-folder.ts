@@ -3,15 +3,20 @@ import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { IMAGE_FILE } from '#tools/cluster/kubeadm/images.ts';
 import { launcherScript } from '../build/launcher.ts';
+import { addLibatomic } from './libatomic.ts';
 import { addNode, ARCHIVE_DOCUMENTS, copyProgram, REPO } from './program-files.ts';
+
+/** The folder beside Node with the shared libraries that a system may lack. */
+const LIBRARY_DIR = 'node-libraries';
 
 /** `packages`: a folder with node_modules for that processor. */
 export function writeArchiveFolder(dir: string, packages: string, arch: string): void {
   const lib = join(dir, 'lib');
   copyProgram(lib, packages, arch);
-  addNode(lib, join(lib, 'node'), { packages, arch });
+  addNode(lib, join(lib, 'node'), { packages, arch, others: addLibatomic(join(lib, LIBRARY_DIR), arch) });
   for (const path of ARCHIVE_DOCUMENTS) cpSync(join(REPO, path), join(dir, path), { recursive: true });
-  writeFileSync(join(dir, 'quorate'), launcherScript('"$dir/lib/node"', '$dir/lib/quorate.mjs'), { mode: 0o755 });
+  const launcher = launcherScript('"$dir/lib/node"', '$dir/lib/quorate.mjs', LIBRARY_DIR);
+  writeFileSync(join(dir, 'quorate'), launcher, { mode: 0o755 });
 }
 
 /** Where `quorate adopt` looks for the image. */

@@ -29,8 +29,6 @@ if (problem !== undefined) {
     // Shortens garbage collections (docs/internals/adr/0004-garbage.md). On the command line, the flag would make V8 reject the
     // code cache of Node's built-in modules, which would add 55 ms of CPU time to each start.
     setFlagsFromString('--page-promotion-threshold=50');
-    // Only V8 13 needs this flag, and later versions complain about it.
-    if (process.versions.v8.startsWith('13.')) setFlagsFromString('--no-separate-gc-phases');
     // Array buffers count towards the heap's limit, but V8 raises the limit only for objects. With large values, full
     // collections would then run back to back.
     const hasOwnGrowth = process.execArgv.some((option) => /^--heap[-_]growing[-_]percent/.test(option));

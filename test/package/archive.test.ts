@@ -62,6 +62,9 @@ describe('the release archive', { timeout: TIMEOUT_MS }, () => {
     const node = expectCompleteSbom(lib).find(({ name }) => name === 'node');
     expect(readFileSync(join(lib, 'node')).includes(`release/v${node?.version}/`)).toBe(true);
     expect(readFileSync(join(lib, 'node.licence.txt'), 'utf8')).toContain('OpenSSL');
+    const libatomic = expectCompleteSbom(lib).find(({ name }) => name.startsWith('libatomic')) ?? expect.fail();
+    const licence = readFileSync(join(lib, 'node-libraries/usr/share/doc', libatomic.name, 'copyright'), 'utf8');
+    expect(licence).toContain('GCC RUNTIME LIBRARY EXCEPTION');
   });
 
   test.skipIf(lacks(FULL_LENGTH))(
@@ -129,6 +132,17 @@ describe('the release archive', { timeout: TIMEOUT_MS }, () => {
     const output = await run(program, ['--version'], { env: { PATH: '/nowhere' } });
     expect(output.stdout).toContain(`quorate Version: ${version}\n`);
     await expectSurvivesKills([program], { PATH: '/nowhere' });
+  });
+
+  test('uses its own libatomic, which minimal systems lack, also behind a link and in a folder with a colon', async () => {
+    const cwd = mkdtempSync(join(work, 'a:b-'));
+    await run('cp', ['-al', join(work, `quorate-${version}-linux-${process.arch}`), 'release'], { cwd });
+    await run('ln', ['-s', 'release/quorate'], { cwd });
+    const server = spawn('./quorate', (await newMember()).flags, { cwd, env: { PATH: '/usr/bin' } });
+    onTestFinished(() => void server.kill('SIGKILL'));
+    await serves(server);
+    const [library] = /\S*libatomic\S*/.exec(readFileSync(`/proc/${server.pid}/maps`, 'utf8')) ?? [];
+    expect(library).toBe(join(cwd, 'release/lib/node-libraries/libatomic.so.1'));
   });
 
   test.skipIf(lacks(EMULATOR))('runs on emulated arm64, and keeps acknowledged writes after SIGKILL', async () => {

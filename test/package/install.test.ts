@@ -1,5 +1,5 @@
 /**
- * Installs the packed package into empty directories with each package manager on each maintained Node version. It then
+ * Installs the packed package into empty directories with each package manager. It then
  * runs the installed command with etcdctl as its client, and an example from docs/embedding.md. A global
  * installation, and one from a git URL, also set up a cluster with `quorate init`.
  *
@@ -18,14 +18,14 @@ import { expectCompleteSbom } from './sbom.ts';
 import { IS_FULL_LENGTH } from '../support/test-length.ts';
 
 const REPO = join(import.meta.dirname, '../..');
-/** Node 20 is unsupported. */
-const NODES = { 20: '20.20.2', 22: '22.23.3', 24: '24.23.0', 26: '26.14.0' } as const;
-const SUPPORTED = [22, 24, 26] as const;
+const NODES = { 20: '20.20.2', 24: '24.23.0', oldest: '26.0.0', latest: '26.15.1' } as const;
+const SUPPORTED = ['oldest', 'latest'] as const;
+const UNSUPPORTED = [20, 24] as const;
 const MANAGERS = {
   npm: 'npm@12.2.3',
-  pnpm: 'pnpm@12.29.0',
+  pnpm: 'pnpm@12.31.0',
   yarn1: 'yarn@1.22.22',
-  yarn4: '@yarnpkg/cli-dist@4.18.1',
+  yarn4: '@yarnpkg/cli-dist@4.19.0',
 } as const;
 const INSTALL_MS = 600_000;
 
@@ -87,7 +87,7 @@ describe('the npm package', { timeout: INSTALL_MS }, () => {
   for (const [at, [name, { manager, options = [] }]] of Object.entries(INSTALL_METHODS).entries()) {
     // CI tries each method and each Node, and the release check every pair.
     for (const line of SUPPORTED.filter((_, each) => IS_FULL_LENGTH || each === at % SUPPORTED.length)) {
-      test(`installs with ${name} on Node ${line}, serves etcdctl, and runs doctor and the documented embedding example`, async () => {
+      test(`installs with ${name} on Node ${NODES[line]}, serves etcdctl, and runs doctor and the documented embedding example`, async () => {
         const dir = mkdtempSync(join(work, 'user-'));
         writeFileSync(join(dir, 'package.json'), '{ "name": "user", "private": true }');
         const add = manager === 'npm' ? 'install' : 'add';
@@ -113,7 +113,7 @@ describe('the npm package', { timeout: INSTALL_MS }, () => {
 
   // TLS depends on private fields of Node (ADR 11).
   for (const line of IS_FULL_LENGTH ? SUPPORTED : []) {
-    test(`the server passes the TLS tests on Node ${line}`, async () => {
+    test(`the server passes the TLS tests on Node ${NODES[line]}`, async () => {
       const [, ...args] = JSON.parse(process.env['QUORATE_COMMAND'] ?? '') as string[];
       const command = JSON.stringify([join(tools, `node_modules/node${line}/bin/node`), ...args]);
       const own = Object.entries(process.env).filter(([name]) => !/^(TEST_|VITEST|TARGET$)/.test(name));
@@ -126,7 +126,7 @@ describe('the npm package', { timeout: INSTALL_MS }, () => {
   test('`npm start` in a fresh clone serves requests, with npm 12', async () => {
     await run('git', ['clone', '--quiet', `file://${REPO}`, join(work, 'clone')], work, process.env);
     const npm = join(tools, 'node_modules/npm-tool/bin/npm-cli.js');
-    const env = environment(24);
+    const env = environment('latest');
     // `npm start` invokes npm again.
     const [node = '', ...others] = (env['PATH'] ?? '').split(':');
     env['PATH'] = [node, join(tools, 'node_modules/.bin'), ...others].join(':');
@@ -138,7 +138,7 @@ describe('the npm package', { timeout: INSTALL_MS }, () => {
     await run('git', ['clone', '--quiet', `file://${REPO}`, clone], work, process.env);
     const npm = join(tools, 'node_modules/npm-tool/bin/npm-cli.js');
     const nothing = { KUBECONFIG: '', KUBEBUILDER_ASSETS: '' };
-    const env = { ...environment(24), ...nothing };
+    const env = { ...environment('latest'), ...nothing };
     await expect(run('node', [npm, 'run', 'compliance'], clone, env)).rejects.toThrow('scripts/kind-up');
   });
 
@@ -150,26 +150,29 @@ describe('the npm package', { timeout: INSTALL_MS }, () => {
 
   test('installs globally with npm 12, and `init` sets up a cluster that serves', async () => {
     const dir = mkdtempSync(join(work, 'user-'));
-    await manage('npm', ['install', '--global', `--prefix=${dir}`, tarball], dir, 24);
-    await expectInitWorks(join(dir, 'bin/quorate'), dir, environment(24));
+    await manage('npm', ['install', '--global', `--prefix=${dir}`, tarball], dir, 'latest');
+    await expectInitWorks(join(dir, 'bin/quorate'), dir, environment('latest'));
   });
 
   test('installs from a git URL with npm 12, serves requests, and `init` sets up a cluster', async () => {
     const dir = mkdtempSync(join(work, 'user-'));
     writeFileSync(join(dir, 'package.json'), '{ "name": "user", "private": true }');
-    await manage('npm', ['install', '--allow-git=all', `git+file://${REPO}`], dir, 24);
+    await manage('npm', ['install', '--allow-git=all', `git+file://${REPO}`], dir, 'latest');
     const program = join(dir, 'node_modules/.bin/quorate');
-    await serves([program], dir, environment(24));
-    await expectInitWorks(program, dir, environment(24));
+    await serves([program], dir, environment('latest'));
+    await expectInitWorks(program, dir, environment('latest'));
   });
 
   test('reports the required Node version when run on an older one', async () => {
     const dir = mkdtempSync(join(work, 'user-'));
     writeFileSync(join(dir, 'package.json'), '{ "name": "user", "private": true }');
-    await manage('npm', ['install', '--loglevel=error', tarball], dir, 24);
-    await expect(run(join(dir, 'node_modules/.bin/quorate'), ['--version'], dir, environment(20))).rejects.toThrow(
-      /failed:\nquorate: needs Node 22\.18 or newer; this is v20\.\d+\.\d+\n$/,
-    );
+    await manage('npm', ['install', '--loglevel=error', tarball], dir, 'latest');
+    for (const line of UNSUPPORTED) {
+      const message = `needs Node 26 or newer; this is v${NODES[line]}`;
+      await expect(run(join(dir, 'node_modules/.bin/quorate'), ['--version'], dir, environment(line))).rejects.toThrow(
+        new RegExp(`failed:\nquorate: ${RegExp.escape(message)}\n$`),
+      );
+    }
   });
 });
 

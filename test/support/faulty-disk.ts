@@ -39,7 +39,9 @@ export function faultyDisksUnavailable(): string | undefined {
 }
 
 export function compileFaultyDisk(library: string): void {
-  const { status, stderr } = spawnSync('cc', ['-shared', '-fPIC', '-o', library, SOURCE, '-ldl'], { encoding: 'utf8' });
+  const { status, stderr } = spawnSync('cc', ['-std=gnu23', '-shared', '-fPIC', '-o', library, SOURCE, '-ldl'], {
+    encoding: 'utf8',
+  });
   if (status !== 0) throw new Error(`cannot compile ${SOURCE}: ${stderr}`);
 }
 

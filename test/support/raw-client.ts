@@ -1,5 +1,6 @@
 import * as grpc from '@grpc/grpc-js';
 import type * as api from './api-messages.ts';
+import { allowingAddresses } from './grpc-address.ts';
 import { decode, encode, type MethodShape, methodShape, type Plain } from './proto-codec.ts';
 import { StreamInbox } from './stream-inbox.ts';
 import { WAIT_MS } from './until.ts';
@@ -76,7 +77,7 @@ export class RawClient {
     credentials: grpc.ChannelCredentials = grpc.credentials.createInsecure(),
   ) {
     this.endpoint = endpoint;
-    this.#client = new grpc.Client(endpoint, credentials, {
+    this.#client = new grpc.Client(endpoint, allowingAddresses(credentials), {
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
       // Two clients of one process must be two connections.

@@ -5,13 +5,11 @@ import { mkdir, readdir, readFile, rename, rm, symlink, writeFile } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { crc32 } from 'node:zlib';
 import nodeOptions from '../../scripts/node-options.json' with { type: 'json' };
 import { ability, type Need } from './needs.ts';
 import type { Command } from './server-process.ts';
 
 const REPO = join(import.meta.dirname, '../..');
-const NODE = join(REPO, 'node_modules/.bin/node');
 const run = promisify(execFile);
 
 /** The commit of each release. 0.1.0 reports etcd version 3.6.12, and 0.2.0 reports 3.7.4. */
@@ -28,6 +26,10 @@ export type Release = keyof typeof COMMITS;
 /** The releases with storage format 1. */
 export const RELEASES = ['0.1.0', '0.2.0'] as const;
 export const PREVIOUS: Release = '0.6.0';
+/** All releases above shipped Node 24 and the same LMDB, so they share this one's locked packages. */
+const LOCKED_BY: Release = '0.6.0';
+const NODE = 'node_modules/.bin/node';
+const NPM_OPTIONS = ['--ignore-scripts', '--no-audit', '--no-fund'];
 
 /** A shallow clone lacks the commit from which a release is built. */
 export function releaseCommit(release: Release): Need {
@@ -35,42 +37,43 @@ export function releaseCommit(release: Release): Need {
   return ability(`a git clone that holds release ${release}`, 'git', ...args);
 }
 
-/** Provides this repository's packages, and those that only the release needs. */
+/** Provides the shared packages, and those that only the release needs. */
 async function bringPackages(dir: string): Promise<void> {
+  const shared = join(await releasedTree(LOCKED_BY), 'node_modules');
   const { dependencies = {} } = JSON.parse(await readFile(join(dir, 'package.json'), 'utf8')) as {
     dependencies?: Record<string, string>;
   };
-  const missing = Object.entries(dependencies).filter(([name]) => !existsSync(join(REPO, 'node_modules', name)));
+  const missing = Object.entries(dependencies).filter(([name]) => !existsSync(join(shared, name)));
   const own = join(dir, 'node_modules');
   if (missing.length > 0) {
     const places = join(dir, 'packages');
     await mkdir(places);
     await writeFile(join(places, 'package.json'), '{"private":true}');
     const names = missing.map(([name, version]) => `${name}@${version}`);
-    await run('npm', ['install', '--no-save', '--ignore-scripts', '--no-audit', '--no-fund', ...names], {
-      cwd: places,
-    });
+    await run('npm', ['install', '--no-save', ...NPM_OPTIONS, ...names], { cwd: places });
     await rename(join(places, 'node_modules'), own);
   } else await mkdir(own);
-  for (const name of await readdir(join(REPO, 'node_modules'))) {
-    if (!existsSync(join(own, name))) await symlink(join(REPO, 'node_modules', name), join(own, name));
+  for (const name of await readdir(shared)) {
+    if (!existsSync(join(own, name))) await symlink(join(shared, name), join(own, name));
   }
 }
 
 export async function releasedQuorate(release: Release = '0.1.0'): Promise<Command> {
-  return { kind: 'quorate', file: NODE, args: [...nodeOptions, join(await releasedTree(release), 'dist/quorate.mjs')] };
+  const tree = await releasedTree(release);
+  return { kind: 'quorate', file: join(tree, NODE), args: [...nodeOptions, join(tree, 'dist/quorate.mjs')] };
 }
 
-/** Builds it outside the repository, once for each checkout, because it links to that checkout's packages. */
+/** Builds it outside the repository, once, with the Node and the LMDB that its users have. */
 export async function releasedTree(release: Release): Promise<string> {
   const commit = COMMITS[release];
-  const dir = join(tmpdir(), `quorate-release-${commit}-${crc32(REPO).toString(16)}`);
+  const dir = join(tmpdir(), `quorate-release-${commit}`);
   if (!existsSync(dir)) {
     const building = `${dir}-${process.pid}`;
     await mkdir(building);
     await run('sh', ['-c', `git archive ${commit} | tar x -C '${building}'`], { cwd: REPO });
-    await bringPackages(building);
-    await run(NODE, [join(building, 'scripts/build.ts')], { cwd: building });
+    if (release === LOCKED_BY) await run('npm', ['ci', ...NPM_OPTIONS], { cwd: building });
+    else await bringPackages(building);
+    await run(join(building, NODE), [join(building, 'scripts/build.ts')], { cwd: building });
     // Another test may have been quicker.
     await rename(building, dir).catch(() => rm(building, { recursive: true, force: true }));
   }

@@ -6,6 +6,7 @@
  * Only the native add-on of the package fs-native-extensions is loaded. The build puts it beside the bundle.
  */
 import { createRequire } from 'node:module';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 interface Addon {
@@ -38,6 +39,8 @@ export function tryLockFile(fd: number, isExclusive = true): boolean {
 function addonPath(): string {
   const machine = `${process.platform}-${process.arch}`;
   const here = fileURLToPath(import.meta.url);
-  if (here.endsWith('.ts')) return `fs-native-extensions/prebuilds/${machine}/fs-native-extensions.node`;
-  return here.replace(/\.mjs$/, `.file-lock.${machine}.node`);
+  if (!here.endsWith('.ts')) return here.replace(/\.mjs$/, `.file-lock.${machine}.node`);
+  // The package does not export its add-ons.
+  const manifest = createRequire(here).resolve('fs-native-extensions/package');
+  return join(manifest, '../prebuilds', machine, 'fs-native-extensions.node');
 }

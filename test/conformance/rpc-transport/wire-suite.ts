@@ -191,7 +191,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       const socket = net.connect(server.port, '127.0.0.1');
       cleanups.push(() => socket.destroy());
       const received: Buffer[] = [];
-      socket.on('data', (chunk) => received.push(chunk));
+      socket.on('data', (chunk: Buffer) => received.push(chunk));
       socket.setNoDelay(true);
       const preface = Buffer.concat([
         bytes('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'),

@@ -1,5 +1,5 @@
 /** Builds certificates from DER, because libraries refuse to make invalid ones. OIDs are DER in hex. */
-import { constants, generateKeyPairSync, type KeyPairKeyObjectResult, sign } from 'node:crypto';
+import { constants, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 
 const DAY_MS = 24 * 3600_000;
 
@@ -25,13 +25,18 @@ export function distinguishedName(commonName: string, stringTag = 0x0c): Buffer 
   return sequence(der(0x31, sequence(oid('550403'), der(stringTag, commonName))));
 }
 
-export function newKeys(namedCurve = 'P-256'): KeyPairKeyObjectResult {
+interface KeyPair {
+  publicKey: KeyObject;
+  privateKey: KeyObject;
+}
+
+export function newKeys(namedCurve = 'P-256'): KeyPair {
   return generateKeyPairSync('ec', { namedCurve });
 }
 
 export interface Draft {
   name: string;
-  keys: KeyPairKeyObjectResult;
+  keys: KeyPair;
   /** Replaces the public key of `keys` in the certificate. */
   publicKey?: Buffer;
   /** undefined: self-signed. */
@@ -81,7 +86,7 @@ export function rsaKeyWith(exponent: Buffer): Buffer {
   return publicKeyInfo([oid('2a864886f70d010101'), der(5)], numbers);
 }
 
-function signerOf(draft: Draft, { privateKey: key }: KeyPairKeyObjectResult): [Buffer, (data: Buffer) => Buffer] {
+function signerOf(draft: Draft, { privateKey: key }: KeyPair): [Buffer, (data: Buffer) => Buffer] {
   const { hash = 'sha256', saltBytes: saltLength } = draft;
   if (key.asymmetricKeyType === 'ed25519') return [sequence(oid('2b6570')), (data) => sign(null, data, key)];
   if (key.asymmetricKeyType === 'ec') {

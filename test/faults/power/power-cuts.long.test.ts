@@ -42,7 +42,7 @@ async function boot(type: FileSystemType, members: number, { variables = [], fla
   const dir = mkdtempSync(join(tmpdir(), 'power-cuts-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const [library, powerSwitch] = [join(dir, 'cut-power.so'), join(dir, 'switch')];
-  execFileSync('cc', ['-shared', '-fPIC', '-o', library, join(import.meta.dirname, 'cut-power.c')]);
+  execFileSync('cc', ['-std=gnu23', '-shared', '-fPIC', '-o', library, join(import.meta.dirname, 'cut-power.c')]);
   const disk = new LoopDisk(dir, type);
   onTestFinished(() => disk.remove());
   // On a tight volume, the WAL begins and deletes a segment every few megabytes.

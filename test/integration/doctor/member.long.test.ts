@@ -355,9 +355,10 @@ describe('doctor', { concurrent: true }, () => {
   test('reports an unauthenticated port, missing metrics, endpoints of two clusters, and an unreachable cluster', async (context) => {
     const member = { peerUrl: `http://127.0.0.1:${await freePort()}` };
     const http = `http://127.0.0.1:${await freePort()}`;
+    const listenPeerUrl = `http://127.0.0.1:${await freePort()}`;
     const [{ server }, twin, other] = await Promise.all([
       start(context, 'quorate', { member }),
-      start(context, 'quorate', { member: { ...member, listenPeerUrl: `http://127.0.0.1:${await freePort()}` } }),
+      start(context, 'quorate', { member: { ...member, listenPeerUrl } }),
       start(context, 'quorate', { flags: [`--listen-client-http-urls=${http}`] }),
     ]);
     for (const { clientUrl } of [twin.server, other.server]) {

@@ -30,7 +30,7 @@ test.skipIf(lacks(LINUX, program('cc')))(
     const dir = mkdtempSync(join(tmpdir(), 'mappings-'));
     onTestFinished(() => rmSync(dir, { recursive: true }));
     const [LD_PRELOAD, dataDir] = [join(dir, '9p.so'), join(dir, 'data')];
-    execFileSync('cc', ['-shared', '-fPIC', '-o', LD_PRELOAD, '-xc', '-'], { input: SOURCE });
+    execFileSync('cc', ['-std=gnu23', '-shared', '-fPIC', '-o', LD_PRELOAD, '-xc', '-'], { input: SOURCE });
     for (const state of ['new', 'used']) {
       await expect(startQuorate({ dataDir, env: { LD_PRELOAD, NO_MAPPINGS: '1' } }), state).rejects.toThrow(
         /data\/member\/snap\/\S+: LMDB cannot map it.*9p/,

@@ -7,7 +7,7 @@ const path = fc
   .array(fc.constantFrom('/', 'a', '/a', '/b', '/x.io', '/services'), { maxLength: 4 })
   .map((parts) => parts.join(''));
 
-test('for any storage roots and scope, all keys that start with the prefix of a usage group are assigned to that group', () => {
+test('for any storage roots and scope, all keys that start with the prefix of a usage group are assigned to that group', async () => {
   const property = fc.property(fc.array(path, { maxLength: 4 }), path, path, path, (roots, scope, rest, other) => {
     const grouping = new Grouping(roots.map(rootOfPrefix), keyOfText(scope));
     const key = `${scope}${rest}/c/d/e`;
@@ -16,5 +16,5 @@ test('for any storage roots and scope, all keys that start with the prefix of a 
     expect(length).toBeGreaterThanOrEqual(scope.length);
     expect(grouping.childPrefixLength(keyOfText(key.slice(0, length) + other.slice(1)), 0)).toBe(length);
   });
-  fc.assert(property, { numRuns: 3000 });
+  await fc.assert(property, { numRuns: 3000 });
 });

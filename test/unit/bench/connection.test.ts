@@ -22,7 +22,7 @@ afterEach(() => {
 /** A node:http2 server that passes each complete request body to `handler`. */
 async function serve(handler: Handler): Promise<number> {
   const server: Http2Server = createServer();
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     const chunks: Buffer[] = [];
     stream.on('data', (chunk: Buffer) => chunks.push(chunk));
     stream.on('error', () => {});

@@ -19,8 +19,8 @@ describe('median', () => {
     expect(() => median([1, Number.POSITIVE_INFINITY])).toThrow('not all finite');
   });
 
-  test('has as many values below as above, and does not change its input', () => {
-    fc.assert(
+  test('has as many values below as above, and does not change its input', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.double({ noNaN: true, min: -1e9, max: 1e9 }), { minLength: 1 }), (values) => {
         const before = [...values];
         const middle = median(values);
@@ -44,8 +44,8 @@ describe('percentile', () => {
     expect(percentile([7], 99)).toBe(7);
   });
 
-  test('agrees with a count of the values at or below it', () => {
-    fc.assert(
+  test('agrees with a count of the values at or below it', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.integer(), { minLength: 1, maxLength: 50 }),
         fc.integer({ min: 0, max: 100 }),

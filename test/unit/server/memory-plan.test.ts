@@ -4,14 +4,14 @@ import { AMPLE_MEMORY, planMemory, resizePlan } from '#server/memory-plan.ts';
 
 const MIB = 1024 ** 2;
 
-test('the consumers add up to the memory, and each limit fits into its consumer', () => {
+test('the consumers add up to the memory, and each limit fits into its consumer', async () => {
   const facts = fc.record({
     availableBytes: fc.oneof(fc.integer({ min: 1, max: 4096 * MIB }), fc.integer({ min: 1, max: 1024 ** 4 })),
     cpus: fc.integer({ min: 1, max: 256 }),
     readerThreads: fc.option(fc.integer({ min: 0, max: 64 }), { nil: undefined }),
     hasBackup: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(facts, (given) => {
       const { consumers, totalBytes, ...limits } = planMemory(given);
       const entries = Object.values(consumers);

@@ -33,13 +33,13 @@ describe('escaped keys', () => {
     expect(unescaped(line)).toEqual(key);
   });
 
-  test('round-trip for any bytes', () => {
-    fc.assert(
+  test('round-trip for any bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (key) => {
         expect(Buffer.from(unescaped(escaped(key))).equals(key)).toBe(true);
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(CODE_POINT, { maxLength: 20 }), (points) => {
         const key = text(String.fromCodePoint(...points));
         expect(Buffer.from(unescaped(escaped(key))).equals(key)).toBe(true);
@@ -68,8 +68,8 @@ describe('key helpers', () => {
     expect(successor(bytes())).toEqual(bytes(0));
   });
 
-  test('base64 round-trips', () => {
-    fc.assert(
+  test('base64 round-trips', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (value) => {
         expect(toBase64(value)).toBe(Buffer.from(value).toString('base64'));
         expect(Buffer.from(fromBase64(toBase64(value))).equals(value)).toBe(true);
@@ -89,7 +89,7 @@ describe('values', () => {
     expect(hexDump(bytes())).toBe('');
   });
 
-  test('are shown as indented JSON in which only whitespace changes', () => {
+  test('are shown as indented JSON in which only whitespace changes', async () => {
     const json = '{"a":[1,2.50,{"b":"x, {y}: \\"z\\""}],"id":12345678901234567890,"e":{},"f":[],"g":null}';
     expect(prettyJson(json)).toBe(
       [
@@ -108,7 +108,7 @@ describe('values', () => {
         '}',
       ].join('\n'),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.object(), (value) => {
         const compact = JSON.stringify(value);
         expect(JSON.parse(prettyJson(compact) ?? '')).toEqual(JSON.parse(compact));

@@ -4,10 +4,10 @@ import { diffLines, diffValues } from '../../../src/ui/value-diff.ts';
 
 const SIGNS = { same: ' ', removed: '-', added: '+', skipped: '' };
 
-test('a difference holds both versions', () => {
+test('a difference holds both versions', async () => {
   const lines = fc.array(fc.constantFrom('a', 'b', 'c'));
   const large = (text: string): string[] => Array.from({ length: 3000 }, (_, at) => text + at);
-  fc.assert(
+  await fc.assert(
     fc.property(lines, lines, (before, after) => {
       const without = (other: string): string[] =>
         diffLines(before, after).flatMap(({ kind, text }) => (kind === other ? [] : text));

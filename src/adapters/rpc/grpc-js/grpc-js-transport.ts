@@ -19,8 +19,6 @@ import { SEND_BYTES_MAX } from '../call-base.ts';
 import { GrpcJsCall } from './grpc-js-call.ts';
 import { NodeHttpExchange } from './node-http-exchange.ts';
 
-type StreamListener = (stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders, flags: number) => void;
-
 /** Upper bound for a ping acknowledgement and similar control frames. A response is larger. */
 const CONTROL_BYTES_MAX = 64;
 /** Time for a GOAWAY to reach the client before the connection closes. */
@@ -87,12 +85,12 @@ export class GrpcJsTransport implements RpcTransport {
   #divertHttp(server: http2.Http2Server): void {
     const { http, pool } = this.#options;
     if (http === undefined) return;
-    const others = server.listeners('stream') as StreamListener[];
+    const others = server.listeners('stream');
     server.removeAllListeners('stream');
-    server.on('stream', (stream, headers, flags) => {
+    server.on('stream', (stream, headers, ...rest) => {
       const isHttp = isPlainHttp(headers[':path'] ?? '', headers['content-type']);
-      if (isHttp) http(new NodeHttpExchange(stream, headers, pool));
-      else for (const listener of others) listener.call(server, stream, headers, flags);
+      if (isHttp) http(new NodeHttpExchange(stream as http2.ServerHttp2Stream, headers, pool));
+      else for (const listener of others) listener.call(server, stream, headers, ...rest);
     });
   }
 

@@ -1,7 +1,7 @@
 /** Writes quorate's image from the unpacked archive and this machine's libraries, in the format of `docker save`. */
 import { createHash } from 'node:crypto';
 import * as fs from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { makeDirectory, PUBLIC, writeFile } from '../files.ts';
 import { attempt, run } from '../run-tool.ts';
@@ -64,8 +64,12 @@ function linkRoot(root: string, { programDir, tools }: ImageContent): string[] {
   link(node, join(BIN, 'node'));
   for (const [path, file] of tools) link(file, path);
   const addons = fs.globSync('**/*.node', { cwd: programDir }).map((name) => join(programDir, name));
-  const libraries = librariesOf([node, ...addons, ...tools.values()]);
-  for (const path of libraries) link(path, path);
+  const libraries = librariesOf([node, ...addons, ...tools.values()]).map((path) => {
+    // The archive's own libraries are already in the image.
+    if (path.startsWith(`${programDir}/`)) return join(LIB, relative(programDir, path));
+    link(path, path);
+    return path;
+  });
 
   // The bundle's first line has the variables and Node's options. It needs `env -S`, which a node may lack.
   const words = fs.readFileSync(join(programDir, BUNDLE), 'utf8').split('\n', 1)[0]?.split(' ') ?? [];

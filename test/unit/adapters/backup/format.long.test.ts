@@ -27,8 +27,8 @@ function filled(length: number): Uint8Array {
 }
 
 describe('backup log batches', () => {
-  test('round-trip when read in chunks of any size', () => {
-    fc.assert(
+  test('round-trip when read in chunks of any size', async () => {
+    await fc.assert(
       fc.property(
         entries,
         fc.integer({ min: 0, max: 2 ** 50 }),
@@ -47,9 +47,9 @@ describe('backup log batches', () => {
     );
   });
 
-  test('either decode or throw BatchError after random corruption', () => {
+  test('either decode or throw BatchError after random corruption', async () => {
     const change = fc.record({ at: fc.nat(), byte: fc.integer({ min: 0, max: 255 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(entries, fc.array(change, { minLength: 1, maxLength: 5 }), fc.nat(), (list, changes, cut) => {
         const bytes = Buffer.concat(encodeBatches(list, 1));
         for (const { at, byte } of changes) bytes[at % (bytes.length + 1)] = byte;
@@ -57,7 +57,7 @@ describe('backup log batches', () => {
       }),
       { numRuns: 100 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => readAll(bytes)),
       { numRuns: 2000 },
     );
@@ -98,8 +98,8 @@ describe('backup object names', () => {
   const mark = fc.option(fc.record({ index: safe, hash: hex(16) }), { nil: undefined });
   const end = fc.record({ index: safe, term: safe, revision: safe, timeMs: safe, mark });
 
-  test('round-trip with their kind, generation and position', () => {
-    fc.assert(
+  test('round-trip with their kind, generation and position', async () => {
+    await fc.assert(
       fc.property(generation, end, fc.option(safe), (of, last, first) => {
         const name: ObjectName =
           first === null || first === 0 || first > last.index
@@ -110,7 +110,7 @@ describe('backup object names', () => {
     );
   });
 
-  test('are not parsed from unrelated file names', () => {
+  test('are not parsed from unrelated file names', async () => {
     const good = 'g00000001-0123abcd-plain/snapshot-0000000000000007-2-5-1700000000000-none';
     expect(parseObjectName(good)?.end.index).toBe(7);
     for (const text of [
@@ -122,7 +122,7 @@ describe('backup object names', () => {
       good.replace('plain', 'Plain'),
     ])
       expect(parseObjectName(text), text).toBeUndefined();
-    fc.assert(fc.property(fc.string(), (text) => parseObjectName(text) === undefined));
+    await fc.assert(fc.property(fc.string(), (text) => parseObjectName(text) === undefined));
   });
 });
 

@@ -32,8 +32,8 @@ describe('parseGoInteger', () => {
     (text) => expect(parseGoInteger(text)).toBeUndefined(),
   );
 
-  test('round-trips any bigint', () => {
-    assert(
+  test('round-trips any bigint', async () => {
+    await assert(
       property(bigInt(), (value) => {
         expect(parseGoInteger(String(value))).toBe(value);
       }),
@@ -66,9 +66,9 @@ describe('parseGoDurationMs', () => {
     expect(parseGoDurationMs(text)).toBeUndefined(),
   );
 
-  test('adds up hours, minutes, seconds and milliseconds', () => {
+  test('adds up hours, minutes, seconds and milliseconds', async () => {
     const part = nat(10_000);
-    assert(
+    await assert(
       property(part, part, part, part, (h, m, s, ms) => {
         expect(parseGoDurationMs(`${h}h${m}m${s}s${ms}ms`)).toBe(((h * 60 + m) * 60 + s) * 1000 + ms);
       }),

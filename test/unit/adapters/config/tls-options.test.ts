@@ -166,8 +166,8 @@ describe('cipher suites', () => {
     }
   });
 
-  test('any subset yields a valid TLS context with only the chosen suites', () => {
-    fc.assert(
+  test('any subset yields a valid TLS context with only the chosen suites', async () => {
+    await fc.assert(
       fc.property(fc.subarray([...CIPHER_SUITE_NAMES], { minLength: 1 }), (names) => {
         const ciphers = opensslCiphers(names, fail);
         expect(() => tls.createSecureContext({ ciphers, minVersion: 'TLSv1.2' })).not.toThrow();
@@ -178,8 +178,8 @@ describe('cipher suites', () => {
     );
   });
 
-  test('unknown names are rejected', () => {
-    fc.assert(
+  test('unknown names are rejected', async () => {
+    await fc.assert(
       fc.property(fc.string(), (name) => {
         fc.pre(!CIPHER_SUITE_NAMES.includes(name));
         expect(() => opensslCiphers([name], fail)).toThrow();

@@ -102,8 +102,8 @@ describe('framing', () => {
     return Buffer.concat([length, bytes]);
   }
 
-  test('writes the bytes of the generated encoders, and does not copy large entries', () => {
-    fc.assert(
+  test('writes the bytes of the generated encoders, and does not copy large entries', async () => {
+    await fc.assert(
       fc.property(anyMessage, fc.array(dataLength, { minLength: 4 }), fc.nat(600), (plain, lengths, capacity) => {
         const entries = plain.entries.map((each, i) => ({ ...each, data: Buffer.alloc(lengths[i] ?? 0, `${i}abc`) }));
         const message = { ...plain, entries };
@@ -123,8 +123,8 @@ describe('framing', () => {
 });
 
 describe('chunk buffer', () => {
-  test('returns the pushed bytes for any chunk and read sizes', () => {
-    fc.assert(
+  test('returns the pushed bytes for any chunk and read sizes', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 700 })), fc.array(fc.nat(1500)), (chunks, sizes) => {
         const buffer = new ChunkBuffer();
         for (const chunk of chunks) buffer.push(chunk);
@@ -171,8 +171,8 @@ describe('message stream', () => {
     expect(out.subarray(8)).toEqual(Buffer.from(body));
   });
 
-  test('random messages round-trip for any chunk boundaries', () => {
-    fc.assert(
+  test('random messages round-trip for any chunk boundaries', async () => {
+    await fc.assert(
       fc.property(fc.array(anyMessage, { maxLength: 8 }), cuts, (messages, lengths) => {
         const chunks = cut(encoded(new MessageEncoder(), messages), lengths);
         expect(decodeAll(new MessageDecoder(), chunks)).toEqual(messages);
@@ -250,8 +250,8 @@ describe('msgapp stream', () => {
     expect(new MsgAppDecoder(FROM, TO).decode(out)).toEqual(messages);
   });
 
-  test('random appends round-trip for any chunk boundaries', () => {
-    fc.assert(
+  test('random appends round-trip for any chunk boundaries', async () => {
+    await fc.assert(
       fc.property(appends, cuts, (messages, lengths) => {
         const chunks = cut(encoded(new MsgAppEncoder(), messages), lengths);
         expect(decodeAll(new MsgAppDecoder(FROM, TO), chunks)).toEqual(messages);
@@ -317,8 +317,8 @@ describe('malformed input', () => {
     }
   }
 
-  test.for(decoders)('random bytes on the %s stream yield messages or a known error', ([, create]) => {
-    fc.assert(
+  test.for(decoders)('random bytes on the %s stream yield messages or a known error', async ([, create]) => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 10 }), (chunks) =>
         expectSurvived(create(), chunks),
       ),
@@ -326,10 +326,10 @@ describe('malformed input', () => {
     );
   });
 
-  test.for(decoders)('damaged frames on the %s stream yield messages or a known error', ([name, create]) => {
+  test.for(decoders)('damaged frames on the %s stream yield messages or a known error', async ([name, create]) => {
     const encode = (messages: Message[]): Buffer =>
       encoded(name === 'msgapp' ? new MsgAppEncoder() : new MessageEncoder(), messages);
-    fc.assert(
+    await fc.assert(
       fc.property(
         appends,
         fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 5 }),

@@ -64,12 +64,12 @@ test('poisoning reveals a planted reference to the read buffer', async () => {
   expect(body).toBe('\ufffd'.repeat('hello world'.length));
 });
 
-test('chunks decode to their data, for any spelling and any boundaries', () => {
+test('chunks decode to their data, for any spelling and any boundaries', async () => {
   const chunk = fc.tuple(
     fc.uint8Array({ minLength: 1, maxLength: 300, size: 'max' }),
     fc.constantFrom('', ';a=b', ' '),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(chunk), fc.integer({ min: 1, max: 400 }), (chunks, readBytes) => {
       const encoded = chunks.flatMap(([data, extension], at) => {
         const size = data.length.toString(16);

@@ -27,7 +27,7 @@ async function serve(secure?: { readonly cert: string; readonly key: string }): 
   const created = secure === undefined ? http2.createServer() : http2.createSecureServer(secure);
   server = created;
   created.on('session', () => connections++);
-  created.on('stream', (stream) => {
+  created.on('stream', (stream: http2.ServerHttp2Stream) => {
     const chunks: Buffer[] = [];
     stream.on('error', () => {});
     stream.on('data', (chunk: Buffer) => chunks.push(chunk));
@@ -130,7 +130,7 @@ describe('unary calls', () => {
     await expect(client.call(url, CALL)).rejects.toThrow(/ECONNREFUSED/);
     const again = http2.createServer();
     server = again;
-    again.on('stream', (stream) => echo(stream, Buffer.from([0, 0, 0, 0, 1, 7])));
+    again.on('stream', (stream: http2.ServerHttp2Stream) => echo(stream, Buffer.from([0, 0, 0, 0, 1, 7])));
     await new Promise<void>((resolve) => again.listen(Number(port), '127.0.0.1', resolve));
     expect([...(await client.call(url, CALL))]).toEqual([7]);
   });

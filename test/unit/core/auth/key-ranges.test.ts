@@ -76,8 +76,8 @@ describe('KeyRanges compared with a key-by-key model', () => {
   const end = fc.oneof(fc.constantFrom('', OPEN_END), key);
   const range = fc.tuple(key, end);
 
-  test('covers() is true only if every key in the range is covered', () => {
-    fc.assert(
+  test('covers() is true only if every key in the range is covered', async () => {
+    await fc.assert(
       fc.property(fc.array(range, { maxLength: 6 }), range, (ranges, requested) => {
         const granted = ranges.filter(([from, to]) => to === '' || to === OPEN_END || from < to);
         const found = covers(granted, requested);
@@ -89,8 +89,8 @@ describe('KeyRanges compared with a key-by-key model', () => {
     );
   });
 
-  test('within() returns the intersection with an interval', () => {
-    fc.assert(
+  test('within() returns the intersection with an interval', async () => {
+    await fc.assert(
       fc.property(fc.array(range, { maxLength: 6 }), range, (ranges, [from, to]) => {
         const wanted = intervalOf(bytes(from), bytes(to));
         const parts = rangesOf(ranges).within(wanted);
@@ -103,13 +103,13 @@ describe('KeyRanges compared with a key-by-key model', () => {
     );
   });
 
-  test('covers() is exact for ranges that share boundaries', () => {
+  test('covers() is exact for ranges that share boundaries', async () => {
     const borders = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
     const border = fc.constantFrom(...borders);
     const interval = fc
       .tuple(border, fc.oneof(border, fc.constant(OPEN_END)))
       .filter(([a, b]) => b === OPEN_END || a < b);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(interval, { maxLength: 6 }), interval, (ranges, [from, to]) => {
         // One probe represents all keys between two boundaries.
         const wanted = borders.filter((probe) => probe >= from && (to === OPEN_END || probe < to));
@@ -120,11 +120,11 @@ describe('KeyRanges compared with a key-by-key model', () => {
     );
   });
 
-  test('RangeTree.covers() agrees with KeyRanges.covers() for non-empty ranges', () => {
+  test('RangeTree.covers() agrees with KeyRanges.covers() for non-empty ranges', async () => {
     const proper = range.filter(
       ([from, to]) => to === '' || to === OPEN_END || compareBytes(bytes(from), bytes(to)) < 0,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(proper, { maxLength: 12 }), proper, (ranges, [from, to]) => {
         const intervals = ranges.map(([begin, rangeEnd]) => intervalOf(bytes(begin), bytes(rangeEnd)));
         expect(new RangeTree(intervals).covers(intervalOf(bytes(from), bytes(to)))).toBe(covers(ranges, [from, to]));

@@ -31,9 +31,9 @@ test.each([
   expect(redactUrl(url)).toBe(redacted);
 });
 
-test('no part of a secret is left, whatever punctuation it contains', () => {
+test('no part of a secret is left, whatever punctuation it contains', async () => {
   const punctuation = fc.string({ unit: fc.constantFrom('/', '+', '@', ':', '?', '#', '%', '&', ' '), maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(punctuation, (middle) => {
       const secret = `XX${middle}XX`;
       expect(redactUrl(`s3://id:${secret}@b/p?region=r`)).not.toContain('X');

@@ -66,9 +66,9 @@ describe.each(Object.entries(VALUES))('a Kubernetes object encoded as %s', (type
     expect(lastManager(metadataOf(value)!)?.manager).toBe('operator');
   });
 
-  test('never makes the parser throw when it is truncated or mutated', () => {
+  test('never makes the parser throw when it is truncated or mutated', async () => {
     const edits = fc.array(fc.tuple(fc.nat(value.length - 1), fc.nat(255)), { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(edits, fc.nat(2 * value.length), (changes, length) => {
         const altered = Buffer.from(value);
         for (const [at, byte] of changes) altered[at] = byte;

@@ -83,8 +83,8 @@ const change = fc.record({
 });
 
 describe('configuration changes', () => {
-  test('agree with a reference model, including which changes are refused', () => {
-    fc.assert(
+  test('agree with a reference model, including which changes are refused', async () => {
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 12 }), (changes) => {
         let configuration = configurationFrom(confState([1n]));
         let model: Model = { members: new Map([[1n, { now: 'voter' as const }]]), joint: false, autoLeave: false };

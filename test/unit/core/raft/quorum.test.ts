@@ -38,8 +38,8 @@ describe('quorums, against their definitions', () => {
     expect([1, 2, 3, 4, 5, 6, 7].map(quorumSize)).toEqual([1, 2, 2, 3, 3, 4, 4]);
   });
 
-  test('the committed index is the highest index that a majority has reached', () => {
-    fc.assert(
+  test('the committed index is the highest index that a majority has reached', async () => {
+    await fc.assert(
       fc.property(ids, indexes, (voters, reached) => {
         const of = (id: bigint): number => reached[Number(id)]!;
         expect(majorityIndex(voters, of)).toBe(voters.size === 0 ? Infinity : slowMajorityIndex(voters, of));
@@ -47,8 +47,8 @@ describe('quorums, against their definitions', () => {
     );
   });
 
-  test('the committed index of a joint configuration is the lower one of its two halves', () => {
-    fc.assert(
+  test('the committed index of a joint configuration is the lower one of its two halves', async () => {
+    await fc.assert(
       fc.property(ids, ids, indexes, (incoming, outgoing, reached) => {
         fc.pre(incoming.size > 0);
         const of = (id: bigint): number => reached[Number(id)]!;
@@ -58,8 +58,8 @@ describe('quorums, against their definitions', () => {
     );
   });
 
-  test('vote results agree with an exhaustive search, for simple and joint configurations', () => {
-    fc.assert(
+  test('vote results agree with an exhaustive search, for simple and joint configurations', async () => {
+    await fc.assert(
       fc.property(ids, ids, votes, (incoming, outgoing, cast) => {
         const of = (id: bigint): boolean | undefined => cast[Number(id)];
         expect(majorityVote(incoming, of)).toBe(slowVote(incoming, new Set(), of));

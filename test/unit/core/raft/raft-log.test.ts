@@ -128,9 +128,9 @@ describe('RaftLog', () => {
     expect(log.memoryBytes).toBe(0);
   });
 
-  test('merge agrees with a reference model: it keeps matching entries and truncates at the first conflict', () => {
+  test('merge agrees with a reference model: it keeps matching entries and truncates at the first conflict', async () => {
     const terms = fc.array(fc.integer({ min: 1, max: 3 }), { maxLength: 6 }).map((list) => list.sort((a, b) => a - b));
-    fc.assert(
+    await fc.assert(
       fc.property(terms, terms, fc.nat(6), (own, leaders, cut) => {
         const at = Math.min(cut, leaders.length);
         const previous = { index: at, term: leaders[at - 1] ?? 0 };
@@ -196,8 +196,8 @@ describe('Durability', () => {
 });
 
 describe('Inflights', () => {
-  test('agrees with a plain list under random operations', () => {
-    fc.assert(
+  test('agrees with a plain list under random operations', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(3), fc.nat(20)), { maxLength: 200 }), (steps) => {
         const window = new Inflights(20, 100);
         let list: [number, number][] = [];

@@ -2,10 +2,10 @@ import { expect, test } from 'vitest';
 import { GrowingBuffer } from '#server/callers/growing-buffer.ts';
 import * as fc from '../../../support/fast-check.ts';
 
-test('GrowingBuffer holds the pushed bytes, with a capacity of at most twice its peak size', () => {
+test('GrowingBuffer holds the pushed bytes, with a capacity of at most twice its peak size', async () => {
   const chunk = fc.uint8Array({ maxLength: 3000 });
   const step = fc.oneof(chunk, fc.nat({ max: 2000 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const buffer = new GrowingBuffer();
       let model = Buffer.alloc(0);

@@ -325,14 +325,14 @@ test('a response counts once, from when it is built until its last stream has se
   expect(steps.map((step) => (step(), pool.usedBytes / MIB))).toEqual([1, 1, 1, 1, 1, 0]);
 });
 
-test('in any order of requests and releases, the use stays bounded, and every waiter is served', () => {
+test('in any order of requests and releases, the use stays bounded, and every waiter is served', async () => {
   const step = fc.record({
     lane: fc.nat(3),
     size: fc.integer({ min: 1, max: 100 }),
     connection: fc.nat(5),
     release: fc.nat(200),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 400, size: 'max' }), (steps) => {
       const { clock, pool } = rig();
       const held: Permit[] = [];

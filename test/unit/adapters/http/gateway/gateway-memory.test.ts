@@ -17,7 +17,7 @@ import { MemoryPool } from '#server/callers/memory-pool.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 
 const MIB = 1024 ** 2;
-const nextIteration = (): Promise<void> => new Promise(setImmediate);
+const nextIteration = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
 function rig(callsMax: number, hasLength = true, poolBytes = 16 * MIB) {
   const clock = new ManualClock();

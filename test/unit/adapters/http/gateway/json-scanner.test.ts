@@ -21,12 +21,12 @@ function scan(text: Buffer, chunkBytes: number): string[] | Error {
 }
 
 describe('a streamed JSON input', () => {
-  it('is split into its values, wherever the chunks end', () => {
+  it('is split into its values, wherever the chunks end', async () => {
     const values = fc.array(
       fc.jsonValue().filter((value) => typeof value === 'object' && value !== null),
       { maxLength: 4 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         values,
         fc.integer({ min: 1, max: 9 }),
@@ -40,9 +40,9 @@ describe('a streamed JSON input', () => {
     );
   });
 
-  it('is rejected exactly if JSON.parse rejects it', () => {
+  it('is rejected exactly if JSON.parse rejects it', async () => {
     const letters = fc.constantFrom(...Array.from('{}[]:,"\\ue10-.+ tfnrals\n\u0001'));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(letters, { maxLength: 12 }), (list) => {
         const text = `[${list.join('')}]`;
         let isValid = true;

@@ -56,9 +56,9 @@ const responses: Readonly<Record<string, fc.Arbitrary<Plain>>> = {
 };
 
 describe('a gateway response', () => {
-  it.each(Object.keys(responses))('%s has the same content in JSON as in protobuf', (name) => {
+  it.each(Object.keys(responses))('%s has the same content in JSON as in protobuf', async (name) => {
     const type = messageType(name);
-    fc.assert(
+    await fc.assert(
       fc.property(responses[name] ?? fc.constant({}), (message) => {
         const wire = encode(type, message);
         const json = printer.print(messageSchema(name), wire);
@@ -113,7 +113,7 @@ describe('a gateway request', () => {
     }
   });
 
-  it('with randomly mutated JSON never crashes the decoder', () => {
+  it('with randomly mutated JSON never crashes the decoder', async () => {
     const seeds = [
       '{"compare":[{"target":"CREATE","key":"Zm9v","createRevision":"2"}],"success":[{"requestPut":{"key":"Zm9v","value":"eA==","lease":5}}]}',
       '{"success":[{"request_txn":{"failure":[{"request_range":{"key":"\\u0041A==","limit":1e2,"serializable":true}}]}}],"x":[{"a":null}]}',
@@ -139,7 +139,7 @@ describe('a gateway request', () => {
         '-',
       ),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.constantFrom(...seeds),
         fc.array(edit, { maxLength: 4 }),

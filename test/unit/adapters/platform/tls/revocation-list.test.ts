@@ -39,7 +39,7 @@ describe('revoked serial numbers', () => {
       return hex.length % 2 === 0 ? hex : `0${hex}`;
     });
     await fc.assert(
-      fc.asyncProperty(fc.uniqueArray(serial, { maxLength: 40 }), async (serials) => {
+      fc.property(fc.uniqueArray(serial, { maxLength: 40 }), async (serials) => {
         const der = await ca.revocationList(serials);
         const theirs = new x509.X509Crl(der).entries.map((entry) => serialKey(entry.serialNumber));
         expect(parseRevocationLists(der)).toEqual(new Set(theirs));
@@ -83,7 +83,7 @@ describe('an invalid revocation list', () => {
 
   test('random mutations either parse or throw DerError', async () => {
     const der = await ca.revocationList(['0a', '0b', '0c']);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.nat(der.length - 1), fc.nat(255)), { minLength: 1, maxLength: 4 }),
         (changes) => {

@@ -22,7 +22,7 @@ test('a scan by blocks visits the same rows as a scan by rows, below a write buf
   const sizes = fc.array(fc.constantFrom(0, 5, 9, 20, 30, 512, 513), { minLength: 1, maxLength: 60, size: 'max' });
   let longestRun = 0;
   await fc.assert(
-    fc.asyncProperty(sizes, fc.array(fc.tuple(fc.nat(120), fc.boolean())), fc.nat(130), async (sizes, changes, end) => {
+    fc.property(sizes, fc.array(fc.tuple(fc.nat(120), fc.boolean())), fc.nat(130), async (sizes, changes, end) => {
       const buffer = new WriteBuffer(await stored(sizes));
       for (const [key, isPut] of changes)
         if (isPut) buffer.put('rev', Uint8Array.of(key), Uint8Array.of(255));
