@@ -7,6 +7,8 @@ import { type Component, readSbom } from '../../scripts/build/sbom.ts';
 const REPO = join(import.meta.dirname, '../..');
 /** A package's own source map may name a hidden folder of its build. */
 const PACKAGE_DIR = /^.*node_modules\/(?:@[^/]+\/)?\w[^/]*/;
+/** The map of @js-sdsl/ordered-map names this file for the helpers that its own build inlined. An import of tslib gets another. */
+const INLINED = 'node_modules/tslib/tslib.es6.js';
 
 const readJson = (...path: string[]): unknown => JSON.parse(readFileSync(join(...path), 'utf8'));
 const idOf = ({ name, version }: Component): string => `${name} ${version}`;
@@ -18,7 +20,9 @@ export function expectCompleteSbom(dir: string): Component[] {
   const sources = globSync('*.map', { cwd: dir }).flatMap(
     (map) => (readJson(dir, map) as { sources: string[] }).sources,
   );
-  const bundledDirs = new Set(sources.flatMap((source) => PACKAGE_DIR.exec(source) ?? []));
+  const bundledDirs = new Set(
+    sources.filter((source) => source !== INLINED).flatMap((source) => PACKAGE_DIR.exec(source) ?? []),
+  );
   expect(bundledDirs.size).toBeGreaterThan(80);
   const bundled = [...bundledDirs, 'node_modules/uplot'].map((each) => packageAt(REPO, each));
   const binaries = globSync('**/*.node', { cwd: dir }).map((file) =>
