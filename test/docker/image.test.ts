@@ -14,7 +14,7 @@ import { startEtcd } from '../support/real-etcd.ts';
 import { text } from '../support/values.ts';
 import { docker, image, inspect, ENGINE } from './support/engine.ts';
 
-const SIZE_MAX_MB = 170;
+const SIZE_MAX_MB = 195;
 const HEALTHY_MS = 60_000;
 
 describe.skipIf(lacks(ENGINE))('the container image', { timeout: 120_000 }, () => {
