@@ -22,7 +22,6 @@ import {
   nativeError,
 } from './native/native.ts';
 import type { NativeDbi, NativeEnv, NativeStat, NativeTxn } from './native/native.ts';
-import { checkMapping } from './native/mapping-check.ts';
 import { WriteInstructions } from './native/write-instructions.ts';
 import { FILE_MODE, READERS_MAX, checkOpen, openReadWrite, withPath } from './open-check.ts';
 import { freeRuns } from './page-audit.ts';
@@ -238,7 +237,6 @@ export class Environment {
       permissionsMode: FILE_MODE,
     };
     const flags = ENV_NO_SUBDIR | (options.noSync ? ENV_NO_SYNC : 0);
-    checkMapping(native, flags);
     this.#env.open(native, flags, 0);
     try {
       this.#openTables();

@@ -20,9 +20,10 @@ const DAMAGE_CODES: ReadonlySet<unknown> = new Set([
   'MDB_PROBLEM',
 ]);
 
-/** LMDB's text for a failed page write. It allocates 100 bytes for it, which malloc rounds up to at least 104. */
-const PAGE_WRITE_TEXT = /Attempting to write page.*/;
-const PAGE_WRITE_BUFFER_BYTES = 104;
+/** What mmap returns without shared mappings: the first on FUSE and virtiofs, the second on 9p. */
+const MAPPING_CODES: ReadonlySet<unknown> = new Set(['ENODEV', 'EINVAL']);
+/** LMDB's text for a failed page write. */
+const PAGE_WRITE_TEXT = 'Attempting to write page';
 
 /**
  * Only a NoSpaceError allows another commit. EIO counts as one: LMDB reports a short write as EIO, and so does the
@@ -32,18 +33,17 @@ export function commitFailure(path: string, error: Error): Error {
   if (error instanceof DamagedDataError) return error;
   const [code, options] = [codeOf(error), { cause: error }];
   const message = `commit to ${path} failed: ${error.message}`;
-  const [pageWrite] = PAGE_WRITE_TEXT.exec(error.message) ?? [];
-  if (pageWrite !== undefined && pageWrite.length >= PAGE_WRITE_BUFFER_BYTES) {
-    return new Error(`${message}; LMDB cannot continue after this error: check the disk and start again`, options);
-  }
   if (FULL_CODES.has(code) || code === 'EIO') return new NoSpaceError(message, options);
   // A very large transaction writes pages early, so MDB_BAD_TXN may also follow a failed write.
-  const isDamage = DAMAGE_CODES.has(code) && pageWrite === undefined;
+  const isDamage = DAMAGE_CODES.has(code) && !error.message.includes(PAGE_WRITE_TEXT);
   return isDamage ? new DamagedDataError(undefined, error.message, options) : new Error(message, options);
 }
 
 /** For an error that LMDB returned while it opened the file or its tables. */
 export function openFailure(path: string, error: Error): Error {
   const cause = DAMAGE_CODES.has(codeOf(error)) ? new DamagedDataError(undefined, error.message) : error;
-  return new Error(`cannot open the database file ${path}: ${error.message}`, { cause });
+  const hint = MAPPING_CODES.has(codeOf(error))
+    ? '. Its file system may not support shared mappings: move the data directory to a local disk or a named volume'
+    : '';
+  return new Error(`cannot open the database file ${path}: ${error.message}${hint}`, { cause });
 }

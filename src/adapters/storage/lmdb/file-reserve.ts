@@ -1,6 +1,6 @@
 /**
- * Keeps LMDB from meeting a failed page write. The add-on formats that error into a buffer that is too small, and so
- * corrupts the heap (ADR 2).
+ * Keeps LMDB from meeting a failed page write. The add-on may report that as MDB_BAD_TXN, after which no further commit
+ * is allowed (ADR 2).
  *
  * Before each commit, zeros are written after the last page of the database: as many as the commit is likely to append,
  * and at least one page. A disk that is full or broken fails that write instead. The commit overwrites most of the zeros

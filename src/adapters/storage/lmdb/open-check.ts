@@ -1,6 +1,6 @@
 /**
- * Tries the file operations with which LMDB opens a database. If one of them fails in LMDB, the add-on frees an object
- * twice and the process dies with a signal (ADR 2). Here the failure is a system error that names the file.
+ * Tries the file operations with which LMDB opens a database. LMDB's own errors do not name the file, and it would
+ * leave its lock file sparse (ADR 2).
  */
 import { closeSync, constants, fstatSync, ftruncateSync, openSync, rmSync } from 'node:fs';
 import { isReadFailure } from '#core/base/read-failure.ts';

@@ -14,13 +14,6 @@ interface Prepared {
   enableThreadSafeCalls(): void;
 }
 
-let loadedPath = '';
-
-/** The file that loadAddon() has loaded. */
-export function addonPath(): string {
-  return loadedPath;
-}
-
 export function loadAddon(): unknown {
   const addon = requireAddon() as Prepared;
   addon.getEnvsPointer();
@@ -36,8 +29,7 @@ function requireAddon(): unknown {
   const reasons: string[] = [];
   for (const file of files) {
     try {
-      loadedPath = require.resolve(`@lmdb/lmdb-${system}/${file}`);
-      return require(loadedPath);
+      return require(`@lmdb/lmdb-${system}/${file}`);
     } catch (error) {
       reasons.push(String(error).split('\n', 1)[0] ?? '');
     }

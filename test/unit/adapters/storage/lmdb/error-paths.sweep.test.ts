@@ -111,12 +111,12 @@ test('closing truncates only the preallocated space, even if damaged meta pages 
   expect(statSync(path).size).toBe(sizeBytes);
 });
 
-test("a failed page write counts as a full disk only if its message fitted into LMDB's buffer, and never as damage", () => {
+test("a failed page write counts as a full disk whatever its message's length, and never as damage", () => {
   const failure = (code: string, sizes: string): Error => {
     const text = `Attempting to write page at position 104857600, size 151552, blocks 3, buffer sizes ${sizes}`;
     return commitFailure(path, new LmdbError(code, `${code}: ${text}`));
   };
   expect(failure('ENOSPC', '4096 4096 4096')).toBeInstanceOf(NoSpaceError);
-  expect(failure('ENOSPC', '151552 151552 151552')).not.toBeInstanceOf(NoSpaceError);
+  expect(failure('ENOSPC', '151552 151552 151552')).toBeInstanceOf(NoSpaceError);
   expect(isDamage(failure('MDB_BAD_TXN', '4096 4096 4096'))).toBe(false);
 });
