@@ -17,7 +17,9 @@ export async function buildImage(
 ): Promise<string> {
   const context = await mkdtemp(join(tmpdir(), 'quorate-image-'));
   try {
-    await run(process.execPath, [join(tree, 'scripts/docker/root-fs.ts'), join(context, 'rootfs')]);
+    // As in the build stage, the libraries are Debian's, even if this machine prefers those of another compiler.
+    const node = ['LD_LIBRARY_PATH=/lib/x86_64-linux-gnu', process.execPath];
+    await run('env', [...node, join(tree, 'scripts/docker/root-fs.ts'), join(context, 'rootfs')]);
     await mkdir(join(context, 'empty'));
     const dockerfile = await readFile(join(tree, 'Dockerfile'), 'utf8');
     const buildStage = /^FROM \S+ AS build\n.*?(?=^FROM )/ms;
