@@ -36,9 +36,6 @@ import {
 } from './reader-messages.ts';
 import { tidyTimer } from './tidy-timer.ts';
 
-/** Readers are optional. Under an address-space limit they leave room for the threads that logins and backups need. */
-const HEADROOM_BYTES = 256 * 1024 ** 2;
-
 /** Returns undefined if reader threads are disabled or the machine is too small for them. */
 export function openReaderThreads(backend: StoredBackend, plan: MemoryPlan, logger: Logger): Readers | undefined {
   const file = backend instanceof Database ? backend.file : undefined;
@@ -236,7 +233,7 @@ export class ReaderThreads implements Readers {
     return this.#orNone(() => {
       const onExit = (): void => void this.#threads.delete(thread);
       const thread: Thread = {
-        worker: new WorkerClient(url, { name: 'reader', headroomBytes: HEADROOM_BYTES, onExit }),
+        worker: new WorkerClient(url, { name: 'reader', isOptional: true, onExit }),
         owed: 0,
       };
       this.#threads.add(thread);

@@ -13,8 +13,6 @@ import { packKeys } from '../storage/database/prefetch-keys.ts';
 import { LmdbBackend } from '../storage/lmdb/backend.ts';
 import type { PinnedFile } from '../storage/lmdb/shared-pages.ts';
 
-/** As for reader threads. */
-const HEADROOM_BYTES = 256 * 1024 ** 2;
 const RESTART_MS = 60_000;
 
 export interface StorageApi {
@@ -82,7 +80,7 @@ export class StorageThread implements StorageWorker {
     };
     try {
       const url = workerUrl(import.meta.url, './storage-worker.ts');
-      this.#worker = new WorkerClient(url, { name: 'storage', headroomBytes: HEADROOM_BYTES, onExit });
+      this.#worker = new WorkerClient(url, { name: 'storage', isOptional: true, onExit });
     } catch (error) {
       this.#logger.warn('cannot start the storage thread; the main thread does its work', { error: messageOf(error) });
     }

@@ -25,8 +25,6 @@ export interface VerifyApi {
 
 /** Between two event-loop iterations, in which probes are answered. */
 const STEP_BYTES = 4 * 1024 ** 2;
-/** A scrub is optional. Under an address-space limit it leaves space for the threads that logins and backups need. */
-const HEADROOM_BYTES = 256 * 1024 ** 2;
 
 export const threadVerifier: Verifier = {
   restoreMetaPage,
@@ -75,5 +73,5 @@ async function verifyInThread(task: VerifyTask, options?: CallOptions<VerifyApi>
 
 function startThread(): WorkerClient<VerifyApi> {
   const url = workerUrl(import.meta.url, './verify-worker.ts');
-  return new WorkerClient(url, { name: 'scrub', headroomBytes: HEADROOM_BYTES });
+  return new WorkerClient(url, { name: 'scrub', isOptional: true });
 }

@@ -13,8 +13,8 @@ const MIB = 1024 ** 2;
 withBundleForFile();
 
 /** A server with enough keys for reader threads, whose address space can grow by `freeMib` at most. */
-async function limitedServer(freeMib: number): Promise<ServerProcess> {
-  const server = await startQuorate({ flags: ['--reader-threads=1'] });
+async function limitedServer(freeMib: number, readers = 1): Promise<ServerProcess> {
+  const server = await startQuorate({ flags: [`--reader-threads=${readers}`] });
   onTestFailed(() => console.error(server.logTail()));
   onTestFinished(() => server.stop());
   // The limit comes first, because the first flush of the keys starts a reader thread.
@@ -29,15 +29,15 @@ function limit({ pid }: ServerProcess, freeMib: number): void {
 }
 
 describe.skipIf(lacks(program('prlimit')))('with a low address space limit (ulimit -v)', () => {
-  test('reader and password threads still start with 480 MiB to spare', async () => {
-    const server = await limitedServer(480);
+  test('reader and password threads still start with 1200 MiB to spare', async () => {
+    const server = await limitedServer(1200);
     await readManyKeys(server.clientUrl);
     await addUser(server.clientUrl);
     expect(server.logTail()).not.toContain('no thread can read');
   });
 
-  test('with 300 MiB to spare, reads fall back to the main thread, and password hashing and defragmentation still work', async () => {
-    const server = await limitedServer(300);
+  test('with 700 MiB to spare, reads fall back to the main thread, and password hashing and defragmentation still work', async () => {
+    const server = await limitedServer(700);
     await readManyKeys(server.clientUrl);
     expect(server.logTail()).toContain('raise the limit');
     await addUser(server.clientUrl);
@@ -45,10 +45,19 @@ describe.skipIf(lacks(program('prlimit')))('with a low address space limit (ulim
     await readManyKeys(server.clientUrl);
   });
 
-  test('with 100 MiB to spare, UserAdd fails with "cannot start a worker thread", and works once the limit is raised', async () => {
-    const server = await limitedServer(100);
-    await expect(addUser(server.clientUrl)).rejects.toThrow('cannot start a worker thread');
-    limit(server, 300);
-    await addUser(server.clientUrl);
+  test('several reader threads that start together do not exceed the limit', async () => {
+    const server = await limitedServer(1200, 4);
+    await Promise.all(Array.from({ length: 8 }, () => readManyKeys(server.clientUrl)));
+    await expect(call(server.clientUrl, 'maintenance/status')).resolves.toHaveProperty('version');
   });
+
+  test.each([100, 300])(
+    'with %i MiB to spare, UserAdd fails with "cannot start a worker thread", and works once the limit is raised',
+    async (freeMib) => {
+      const server = await limitedServer(freeMib);
+      await expect(addUser(server.clientUrl)).rejects.toThrow('cannot start a worker thread');
+      limit(server, 600);
+      await addUser(server.clientUrl);
+    },
+  );
 });
