@@ -45,10 +45,10 @@ function ownersOf(files: readonly string[]): string[] {
     if (list === undefined) continue;
     for (const path of readFileSync(list, 'utf8').split('\n')) owners.set(withoutUsr(path), record);
   }
-  const records = files.map((file) => {
+  const records = files.flatMap((file) => {
     const record = owners.get(withoutUsr(realpathSync(file)));
-    if (record === undefined) throw new Error(`no package of this system owns ${file}`);
-    return record;
+    if (record === undefined) console.warn(`no package of this system owns ${file}: the SBOM will omit it`);
+    return record ?? [];
   });
   return [...new Set(records)];
 }

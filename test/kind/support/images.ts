@@ -17,7 +17,7 @@ export async function buildImage(
 ): Promise<string> {
   const context = await mkdtemp(join(tmpdir(), 'quorate-image-'));
   try {
-    // As in the build stage, the libraries are Debian's, even if this machine prefers those of another compiler.
+    // The image has no ld.so.conf, so it would not find libraries in another compiler's folder.
     const node = ['LD_LIBRARY_PATH=/lib/x86_64-linux-gnu', process.execPath];
     await run('env', [...node, join(tree, 'scripts/docker/root-fs.ts'), join(context, 'rootfs')]);
     await mkdir(join(context, 'empty'));
