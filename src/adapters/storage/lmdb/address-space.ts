@@ -11,7 +11,7 @@ const MAPS = 2.5;
 const TIGHT_BYTES = 64 * 1024 ** 2;
 const VARIABLE = 'QUORATE_MAP_GIB';
 
-/** Probes the available address space first, because LMDB's add-on kills the process if the mapping fails. */
+/** Probes the available address space first, so that the map leaves room for a second file and the process. */
 export function mapSizeBytes(env: Readonly<Record<string, string | undefined>> = process.env): number {
   const asked = env[VARIABLE];
   if (asked !== undefined) return askedBytes(asked);
