@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { initialCluster } from '../../scripts/cluster/member-process.ts';
 import { Cluster, type MemberStatus } from './cluster.ts';
+import { memberHashes } from './member-hashes.ts';
 import type { Address, Network } from './network/network.ts';
 import { OpenNetwork } from './network/open-network.ts';
 import { KEEP_ALARMS, quorateCommand } from './quorate-process.ts';
@@ -172,13 +173,8 @@ export class TestCluster extends Cluster<ClusterMember> {
   }
 
   /** HashKV of every running member at one revision that all have. */
-  async hashes(): Promise<number[]> {
-    const revisions = await Promise.all(
-      this.running.map(async ({ client }) => (await client.range({ key: 'any' })).header.revision),
-    );
-    const revision = revisions.reduce((a, b) => (a > b ? a : b));
-    await Promise.all(this.running.map(({ client }) => atRevision(client, revision)));
-    return Promise.all(this.running.map(async ({ client }) => (await client.hashKv(revision)).hash));
+  hashes(): Promise<number[]> {
+    return memberHashes(this.running.map(({ client }) => client));
   }
 
   protected setupOf({ kind }: MemberIdentity, _state: ClusterState): MemberSetup {
@@ -287,13 +283,6 @@ export class TestCluster extends Cluster<ClusterMember> {
 function stopMember({ client, server }: ClusterMember): Promise<void> {
   client.close();
   return server.stop();
-}
-
-async function atRevision(client: RawClient, revision: bigint): Promise<void> {
-  await until(`a member at revision ${revision}`, async () => {
-    const { header } = await client.range({ key: 'any', serializable: true });
-    return header.revision >= revision;
-  });
 }
 
 /** Writes new keys until stopped, and records which writes were acknowledged. */

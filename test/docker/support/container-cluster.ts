@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { GenericContainer, Network, type StartedNetwork, Wait } from 'testcontainers';
 import { http } from '../../support/http.ts';
 import { RawClient } from '../../support/raw-client.ts';
+import { memberHashes } from '../../support/member-hashes.ts';
 import { until } from '../../support/until.ts';
 import { docker, inspect } from './engine.ts';
 
@@ -101,14 +102,8 @@ export class ContainerCluster {
   }
 
   /** Every member's HashKV at one revision, once all have applied it. */
-  async hashes(): Promise<number[]> {
-    const headers = await Promise.all(this.members.map(({ client }) => client.range({ key: 'any' })));
-    const revision = headers.reduce((max, { header }) => (header.revision > max ? header.revision : max), 0n);
-    await until('all members have applied it', async () => {
-      const all = await Promise.all(this.members.map(({ client }) => client.range({ key: 'any', serializable: true })));
-      return all.every(({ header }) => header.revision >= revision);
-    });
-    return Promise.all(this.members.map(async ({ client }) => (await client.hashKv(revision)).hash));
+  hashes(): Promise<number[]> {
+    return memberHashes(this.members.map(({ client }) => client));
   }
 
   #newMember(): void {
