@@ -59,10 +59,11 @@ describe('the release archive', { timeout: TIMEOUT_MS }, () => {
 
   test.each(processors)('for %s has an SBOM and the licences of all that it contains', (arch) => {
     const lib = join(work, `quorate-${version}-linux-${arch}/lib`);
-    const node = expectCompleteSbom(lib).find(({ name }) => name === 'node');
+    const components = expectCompleteSbom(lib);
+    const node = components.find(({ name }) => name === 'node');
     expect(readFileSync(join(lib, 'node')).includes(`release/v${node?.version}/`)).toBe(true);
     expect(readFileSync(join(lib, 'node.licence.txt'), 'utf8')).toContain('OpenSSL');
-    const libatomic = expectCompleteSbom(lib).find(({ name }) => name.startsWith('libatomic')) ?? expect.fail();
+    const libatomic = components.find(({ name }) => name.startsWith('libatomic')) ?? expect.fail();
     const licence = readFileSync(join(lib, 'node-libraries/usr/share/doc', libatomic.name, 'copyright'), 'utf8');
     expect(licence).toContain('GCC RUNTIME LIBRARY EXCEPTION');
   });
