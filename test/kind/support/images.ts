@@ -6,6 +6,9 @@ import { etcdImage } from '../../docker/support/etcd-image.ts';
 import { compileFaultyDisk } from '../../support/faulty-disk.ts';
 import { docker, REPO, run } from './commands.ts';
 
+/** Earlier releases refuse a library that no Debian package owns. Without dpkg's records, they only omit it from the SBOM. */
+const WITHOUT_DPKG = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs none /var/lib/dpkg; exec "$@"', 'sh'];
+
 /**
  * Builds a target of the Dockerfile and resolves to `tag`. The engine has no network for `npm ci`, so the files of the build stage
  * are made outside it, by the same script. `npm run docker:test` covers that stage.
@@ -18,8 +21,10 @@ export async function buildImage(
   const context = await mkdtemp(join(tmpdir(), 'quorate-image-'));
   try {
     // The image has no ld.so.conf, so it would not find libraries in another compiler's folder.
-    const node = ['LD_LIBRARY_PATH=/lib/x86_64-linux-gnu', process.execPath];
-    await run('env', [...node, join(tree, 'scripts/docker/root-fs.ts'), join(context, 'rootfs')]);
+    const environment = ['LD_LIBRARY_PATH=/lib/x86_64-linux-gnu', ...(tree === REPO ? [] : WITHOUT_DPKG)];
+    // The script copies the Node that runs it, and each release ships its own.
+    const script = ['node_modules/.bin/node', 'scripts/docker/root-fs.ts'].map((path) => join(tree, path));
+    await run('env', [...environment, ...script, join(context, 'rootfs')]);
     await mkdir(join(context, 'empty'));
     const dockerfile = await readFile(join(tree, 'Dockerfile'), 'utf8');
     const buildStage = /^FROM \S+ AS build\n.*?(?=^FROM )/ms;
