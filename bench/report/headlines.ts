@@ -19,7 +19,8 @@ export function headlineRows(runs: readonly Results[], { rows, etcdAhead }: Head
   const loss = etcdAhead.map((selection) => find(runs, selection)).find((one) => winnerOf(one) === 'etcd');
   if (loss === undefined)
     throw new Error('the README needs a row in which etcd is ahead: update bench/report/selection.ts');
-  return [...rows.map((selection) => find(runs, selection)), loss];
+  const shown = rows.map((selection) => find(runs, selection));
+  return shown.some(({ row }) => row === loss.row) ? shown : [...shown, loss];
 }
 
 /** A headline needs two runs that agree. One run can catch a server at a bad time, in all of its rounds. */

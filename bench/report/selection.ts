@@ -13,7 +13,7 @@ export interface Selection {
 
 export interface Headlines {
   readonly rows: readonly Selection[];
-  /** The first of these in which etcd is ahead is added. */
+  /** The first of these in which etcd is ahead is added, unless `rows` has it. */
   readonly etcdAhead: readonly Selection[];
 }
 
@@ -36,6 +36,8 @@ const ALL_DISKS = Object.keys(DISKS) as Disk[];
 
 const writeOn = (disk: Disk): Selection => select('disks', `${disk}: write p50`, `Median write, ${DISKS[disk]}`);
 const readOn = (disk: Disk): Selection => select('disks', `${disk}: read p50`, `Median read, ${DISKS[disk]}`);
+const writeAndReadOn = (disk: Disk): readonly Selection[] =>
+  group(`Write / read, ${DISKS[disk]}`, [writeOn(disk), readOn(disk)]);
 export const fioOn = (disk: Disk): Selection => select('fio', `${disk}: sync p99`, DISKS[disk]);
 const API_SERVER = [
   select('api-server', 'create p50', "kube-apiserver's median create, cheap cloud disk"),
@@ -59,15 +61,17 @@ const SHUTDOWN = select(
 /** For README.md: at most ten rows. */
 export const HEADLINES: Headlines = {
   rows: [
-    ...(['local', 'cloud', 'consumer', 'slow'] as const).flatMap((disk) =>
-      group(`Write / read, ${DISKS[disk]}`, [writeOn(disk), readOn(disk)]),
-    ),
+    ...writeAndReadOn('local'),
+    // Reads on this disk are a tie, and their ratio varies too much between runs for a headline.
+    ...group(`Write, ${DISKS.cloud}`, [writeOn('cloud')]),
+    ...writeAndReadOn('consumer'),
+    ...writeAndReadOn('slow'),
     ...group(`kube-apiserver's create / update, ${DISKS.slow}`, API_SERVER),
     LATE,
     REBOOT,
     CRASH,
   ],
-  etcdAhead: [CPU, SHUTDOWN],
+  etcdAhead: [writeOn('local'), CPU, SHUTDOWN],
 };
 
 export const FACTS: readonly Fact[] = [

@@ -111,6 +111,7 @@ test('the headlines end with a row in which etcd is ahead, and their chart has t
   expect(headlineChart(rows)).toMatch(
     />puts &lt;TLS> \(more is better\)<.*width="100".*#1f2328">quorate 100\/s<.*width="200".*"bold">etcd 200\/s</s,
   );
+  expect(headlineRows(RUNS, { rows: [PUT, loss], etcdAhead: [loss] })).toEqual(rows);
   expect(() => headlineRows(RUNS, { rows: [PUT], etcdAhead: [RANGE] })).toThrow('a row in which etcd is ahead');
 });
 
