@@ -186,7 +186,8 @@ async function recovered(world: World, success: Success): Promise<void> {
   ensure(promised === Number(flags['at-revision'] ?? promised), 'effect', `recover has restored revision ${promised}`);
   const isPoint = 'at-revision' in flags || 'at-time' in flags;
   const hasBackup = !/^Warning: the cluster has no backup/m.test(text);
-  if (!isPoint && flags['from'] === undefined && hasBackup && !world.excused.has(machine))
+  const isMisled = world.excused.has(machine) && /^backup +\d/m.test(text);
+  if (!isPoint && flags['from'] === undefined && hasBackup && !isMisled)
     ensure(
       promised >= (old.backedUp ?? 0),
       'writes',

@@ -221,7 +221,8 @@ describe.skipIf(lacks(SYSTEMD))('on real systemd', { timeout: 3_600_000 }, () =>
     await drill(q1);
     await q1.run('systemctl stop quorate');
     server.kill('SIGSTOP');
-    expect(await q1.run('timeout 300 quorate recover --apply')).toMatch(/has not responded[^]*up to revision 2 from/);
+    const recovered = await q1.run('timeout 300 quorate recover --apply --from /var/lib/quorate/data');
+    expect(recovered).toMatch(/has not responded[^]*up to revision 2 from/);
     server.kill('SIGKILL');
     // These are the lines of release 0.4.0.
     await q1.run(`cd /etc/systemd/system/quorate.service.d; rm folders.conf

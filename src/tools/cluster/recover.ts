@@ -18,6 +18,7 @@ import { BACKUP_IDLE_MS } from './read-backup.ts';
 import { readRecord, writeRecord, type RecoverRecord } from './record.ts';
 import {
   BACKUP,
+  choiceText,
   chooseCandidate,
   growthText,
   maybeNewer,
@@ -86,7 +87,6 @@ export interface Recovered {
 }
 
 const START = 'Start the member';
-const CHOOSE = 'cannot tell which state is the newest: choose one with --from, or with --generation';
 /** A cluster under writes extends its backup within this many intervals. */
 const WATCH_INTERVALS = 3;
 const WATCH_MS_MAX = 30_000;
@@ -99,8 +99,8 @@ export async function planRecovery(setup: Setup, request: RecoveryRequest): Prom
     if (serving !== undefined) return planRewind(setup, { ...request, survivors: request.rewind }, serving);
   }
   return whileStopped(setup, request, async (listed) => {
-    const { chosen, laterVoters } = await choose(setup, request);
-    if (chosen === undefined) return { chosen, obstacles: [CHOOSE] };
+    const { survey, chosen, laterVoters } = await choose(setup, request);
+    if (chosen === undefined) return { chosen, obstacles: [choiceText(survey)] };
     const restored = await request.survivors.rehearse(chosen);
     const voters = [...restored.voters, ...laterVoters, ...listed];
     warnOfUnlisted(setup, voters, request);
@@ -118,7 +118,7 @@ async function planRewind(setup: Setup, request: RecoveryRequest, serving: Clust
   const survey = await request.survivors.survey();
   request.onSurvey(survey);
   const chosen = chooseCandidate(survey, request.from);
-  if (chosen === undefined) return { chosen, obstacles: [CHOOSE] };
+  if (chosen === undefined) return { chosen, obstacles: [choiceText(survey)] };
   const { revision, voters } = await request.survivors.rehearse(chosen);
   const current = Math.max(...serving.members.map(({ state }) => state?.revision ?? 0));
   const others = new Set(othersOf(setup, [...voters, ...votersOf(serving)]).map(labelOf));
@@ -218,8 +218,8 @@ async function recoverAnew(
   const { layout } = context.host;
   await requireGone(setup, listed, request.gone);
   await checkPorts(context, machine);
-  const { chosen, laterVoters } = await choose(setup, request, staging.dir);
-  if (chosen === undefined) throw new Refusal(CHOOSE);
+  const { survey, chosen, laterVoters } = await choose(setup, request, staging.dir);
+  if (chosen === undefined) throw new Refusal(choiceText(survey));
   const { source } = chosen;
   checkDiskSpace(dataDir, source === BACKUP ? 0 : treeBytes(source));
   const identity = { dataDir: staging.dir, name: machine.name, peerUrl: peerUrlOf(machine), token: randomUUID() };
@@ -277,7 +277,7 @@ async function choose(
   setup: Setup,
   request: RecoveryRequest,
   workDir?: string,
-): Promise<{ chosen: Candidate | undefined; laterVoters: ListedMember[] }> {
+): Promise<{ survey: Survey; chosen: Candidate | undefined; laterVoters: ListedMember[] }> {
   const { context, dataDir } = setup;
   const { survivors } = request;
   const survey = await survivors.survey();
@@ -299,7 +299,7 @@ async function choose(
       context.report.warn(`${source} may list further voters, which must be off too: ${messageOf(error)}`);
     }
   }
-  return { chosen, laterVoters };
+  return { survey, chosen, laterVoters };
 }
 
 function growthOf(setup: Setup, { survivors }: RecoveryRequest, clusterTag?: string): Promise<readonly Growth[]> {

@@ -25,16 +25,36 @@ export interface Candidate {
 
 export interface Survey {
   readonly candidates: readonly Candidate[];
-  /** The source with the newest state. undefined if the states cannot be ordered. */
+  /** The readable source with the newest state. undefined if the states cannot be ordered. */
   readonly newest: string | undefined;
 }
 
 /** `from` is the operator's choice. Returns undefined if the operator must choose. */
-export function chooseCandidate({ candidates, newest }: Survey, from: string | undefined): Candidate | undefined {
+export function chooseCandidate(survey: Survey, from: string | undefined): Candidate | undefined {
+  const { candidates, newest } = survey;
+  if (from === undefined && unreadableBackup(survey) !== undefined) return undefined;
   const chosen = candidates.find(({ source }) => source === (from ?? newest));
   if (from !== undefined && chosen?.revision === undefined)
     throw new Error(`cannot recover from ${from}: ${chosen?.detail ?? 'it is not among the surviving states'}`);
   return chosen;
+}
+
+/** Why the operator must choose, and how. */
+export function choiceText(survey: Survey): string {
+  const backup = unreadableBackup(survey);
+  if (backup === undefined)
+    return 'cannot tell which state is the newest: choose one with --from, or with --generation';
+  const problem = `the backup cannot be read (${backup.detail})`;
+  if (survey.candidates.every(({ revision }) => revision === undefined))
+    return `${problem}, and no other state can: make it reachable, or give a data directory or a snapshot`;
+  return (
+    `${problem}, and may hold later writes: make it reachable. ` +
+    `To give those writes up, choose a state with --from${survey.newest === undefined ? '' : ` ${survey.newest}`}`
+  );
+}
+
+function unreadableBackup({ candidates }: Survey): Candidate | undefined {
+  return candidates.find(({ source, revision }) => source === BACKUP && revision === undefined);
 }
 
 /** The readable sources whose state may be newer than the chosen one. */

@@ -164,9 +164,7 @@ export class StoredSurvivors implements Survivors {
       candidates.push(await candidateOf(each, this.#pathsOf(each.dir), each.dir === newest ? contained : undefined));
     if (backup === undefined) return { candidates, newest };
     if (typeof backup === 'string') {
-      this.#report.warn(
-        'the backup cannot be read, and may hold later writes, or show that a cluster still runs: make it reachable first if you can',
-      );
+      this.#report.warn('the backup cannot be read, and may hold later writes, or show that a cluster still runs');
       if (url?.startsWith('file:') === true)
         this.#report.warn(
           "unless the backup's volume is mounted, the new cluster writes its backup to this machine's disk",

@@ -176,10 +176,15 @@ describe('the surviving states', () => {
     expect(readFileSync(join(dir, 'data/member/origin'), 'utf8')).toBe('origin-1111-1-50\n');
   });
 
-  test('an unreachable backup does not block a recovery from a directory', async () => {
-    const { out, error } = await (await machineFor(`file://${newPath()}/unmounted/backup`)).run(original);
-    expect(error).toContain('Warning: the backup cannot be read, and may hold later writes');
-    expect(out).toContain(`up to revision 1 from ${original}`);
+  test.for([
+    ['missing', () => `${newPath()}/unmounted/backup`],
+    ['a bare mount point', () => dirname(newPath())],
+  ] as const)('a backup whose folder is %s is given up only with --from', async ([, pathOf]) => {
+    const { dir, run } = await machineFor(`file://${pathOf()}`);
+    expect((await run()).error).toMatch(/Error: the backup cannot be read .*no other state/);
+    expect((await run(original)).error).toMatch(new RegExp(`Error: the backup cannot be read .*--from ${original}`));
+    expect(existsSync(join(dir, 'data'))).toBe(false);
+    expect((await run('--from', original)).out).toContain(`up to revision 1 from ${original}`);
   });
 
   test('an encrypted backup is not continued without a key', async () => {
@@ -416,7 +421,7 @@ describe('a second run', () => {
     const record = { ...(readRecord(layout) as RecoverRecord), voters: [listed('q2')], isDone: false };
     writeRecord(layout, record);
     const changed = await runQuorate(...command, '--gone', 'q2', '--backup-to', `file://${dir}/other`);
-    expect(changed.error).toContain('choose one with --from');
+    expect(changed.error).toContain('choose a state with --from');
     expect(changed.error).toContain(record.asideDir);
     expect((await runQuorate(...command, '--gone', 'q2', '--from', layout.dataDir)).error).toContain(
       'holds revision 1',
