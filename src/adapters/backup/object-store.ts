@@ -61,6 +61,8 @@ export interface ListCall extends StoreCall {
 export interface StoredObject {
   readonly name: string;
   readonly bytes: number;
+  /** The object is in an archive tier, such as S3 Glacier, and cannot be read until the operator restores it there. */
+  readonly isArchived?: boolean;
 }
 
 /** Opens the store of one destination. May be called repeatedly. */

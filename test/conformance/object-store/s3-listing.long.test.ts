@@ -41,6 +41,11 @@ function xml(root: string, content: string, status = 200): ProxyResponse {
   return { status, body: `<${root}>${content}</${root}>` };
 }
 
+/** `next`: the fields that lead to the next page, if there is one. */
+function listingXml(root: string, content: string, next = ''): ProxyResponse {
+  return xml(root, `${content}<IsTruncated>${next !== ''}</IsTruncated>${next}`);
+}
+
 function refusal(status: number, code: string): ProxyResponse {
   return xml('Error', `<Code>${code}</Code><Message>${code}</Message>`, status);
 }
@@ -49,7 +54,7 @@ function objectsPage(all: readonly Entry[], query: URLSearchParams, { dropsTails
   const directoryOf = ({ name }: Entry): string => name.slice(0, name.lastIndexOf('/') + 1);
   if (query.has('delimiter')) {
     const directories = [...new Set(all.map(directoryOf))];
-    return xml(
+    return listingXml(
       'ListBucketResult',
       directories.map((d) => `<CommonPrefixes><Prefix>${d}</Prefix></CommonPrefixes>`).join(''),
     );
@@ -58,14 +63,14 @@ function objectsPage(all: readonly Entry[], query: URLSearchParams, { dropsTails
     inDirectory.slice(0, dropsTails ? PAGE : undefined),
   );
   const live = read.filter(({ isDeleted }) => !isDeleted);
-  return xml(
+  return listingXml(
     'ListBucketResult',
     live.map(({ name }) => `<Contents><Key>${name}</Key><Size>1</Size></Contents>`).join(''),
   );
 }
 
 function versionsPage(all: readonly Entry[], query: URLSearchParams): ProxyResponse {
-  if (query.has('delimiter')) return xml('ListVersionsResult', '');
+  if (query.has('delimiter')) return listingXml('ListVersionsResult', '');
   const versions = all.flatMap(({ name, isDeleted }) => [
     ...(isDeleted ? [{ name, id: 'a', tag: 'DeleteMarker', isLatest: true }] : []),
     { name, id: 'b', tag: 'Version', isLatest: !isDeleted },
@@ -78,10 +83,7 @@ function versionsPage(all: readonly Entry[], query: URLSearchParams): ProxyRespo
     ({ name, tag, isLatest }) => `<${tag}><Key>${name}</Key><IsLatest>${isLatest}</IsLatest><Size>1</Size></${tag}>`,
   );
   const next = `<NextKeyMarker>${page.at(-1)?.name}</NextKeyMarker><NextVersionIdMarker>${page.at(-1)?.id}</NextVersionIdMarker>`;
-  return xml(
-    'ListVersionsResult',
-    items.join('') + (rest.length > page.length ? `<IsTruncated>true</IsTruncated>${next}` : ''),
-  );
+  return listingXml('ListVersionsResult', items.join(''), rest.length > page.length ? next : '');
 }
 
 let mock: S3Proxy;

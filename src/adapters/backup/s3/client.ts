@@ -24,7 +24,7 @@ export async function openClient({ region, endpoint, isPathStyle, caFile }: S3Se
     ...(endpoint !== undefined && { endpoint }),
     forcePathStyle: isPathStyle,
     followRegionRedirects: true,
-    credentials: rereadCredentials,
+    credentials: rereadingChain(),
     sha256: SlicedSha256,
     maxAttempts: ATTEMPTS,
     retryMode: 'standard',
@@ -58,10 +58,16 @@ function ensureHome(): void {
 }
 
 /**
- * Uses the SDK's default credential chain. Keys in a file may be rotated while the server runs, so credentials without
- * an expiry get one.
+ * Uses the SDK's default credential chain, which keeps valid credentials while their renewal fails. Keys in a file may be rotated while
+ * the server runs, so credentials without an expiry get one, and a new chain rereads them.
  */
-const rereadCredentials: NonNullable<S3ClientConfig['credentials']> = async (properties) => {
-  const found = await defaultProvider({ ignoreCache: true })(properties);
-  return { expiration: new Date(Date.now() + REREAD_MS), ...found };
-};
+function rereadingChain(): NonNullable<S3ClientConfig['credentials']> {
+  let chain: ReturnType<typeof defaultProvider> | undefined;
+  return async (properties) => {
+    chain ??= defaultProvider({ ignoreCache: true });
+    const found = await chain(properties);
+    if (found.expiration !== undefined) return found;
+    chain = undefined;
+    return { ...found, expiration: new Date(Date.now() + REREAD_MS) };
+  };
+}

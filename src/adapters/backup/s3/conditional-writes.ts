@@ -2,6 +2,7 @@
 import { PutObjectCommand } from '@aws-sdk/client-s3';
 import { contentMd5 } from './hash.ts';
 import { S3Error, type S3Requests } from './requests.ts';
+import { having } from './responses.ts';
 
 /**
  * The probe has a fixed name and is never deleted. Retries therefore leave one small object at most, and members that probe at the same
@@ -21,7 +22,9 @@ export async function requireConditionalWrites(requests: S3Requests, name: strin
   try {
     // The first write may create the probe. The second one must fail.
     for (let write = 0; write < 2; write++) {
-      await requests.send(name, { signal }, (client, options) => client.send(new PutObjectCommand(input), options));
+      await requests.send(name, { signal }, (client, options) =>
+        having('ETag', client.send(new PutObjectCommand(input), options)),
+      );
     }
   } catch (error) {
     if (!(error instanceof S3Error)) throw error;

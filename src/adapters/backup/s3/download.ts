@@ -2,7 +2,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GetObjectCommand } from '@aws-sdk/client-s3';
 import { ObjectMissing } from '../object-store.ts';
+import { archivedError, isArchivedError } from './archived.ts';
 import { S3Error, type S3Requests } from './requests.ts';
+import { ofObject } from './responses.ts';
 
 /** Maximum consecutive connection failures without receiving a byte. */
 const BREAKS_MAX = 5;
@@ -45,7 +47,7 @@ async function open(requests: S3Requests, name: string, signal: AbortSignal, at:
   const command = new GetObjectCommand({ ...requests.target(name), ...(at > 0 && { Range: `bytes=${at}-` }) });
   try {
     const response = await requests.send(name, { signal, isStream: true }, (client, options) =>
-      client.send(command, options),
+      ofObject(client.send(command, options)),
     );
     const { Body: body, ContentLength: bytes, ContentRange: range } = response;
     const isExpected = at === 0 || range?.startsWith(`bytes ${at}-`) === true;
@@ -56,6 +58,7 @@ async function open(requests: S3Requests, name: string, signal: AbortSignal, at:
     }
     return { body: body as unknown as Body, bytes };
   } catch (error) {
+    if (isArchivedError(error)) throw archivedError(requests, name, error);
     throw error instanceof S3Error && error.code === 'NoSuchKey' ? new ObjectMissing(name) : error;
   }
 }

@@ -13,22 +13,25 @@ import {
   type ListObjectVersionsRequest,
 } from '@aws-sdk/client-s3';
 import type { ListCall, StoredObject } from '../object-store.ts';
+import { isArchived, mayBeArchived, type ListedClass } from './archived.ts';
 import { PROBE_NAME } from './conditional-writes.ts';
 import { S3Error, type Run, type S3Requests } from './requests.ts';
+import { having, ofObject, unexpected } from './responses.ts';
 
 /** A page has up to 1,000 entries, and may have none. */
 const PAGES_MAX = 5000;
-const CONCURRENT_DIRECTORIES = 8;
+const CONCURRENT_REQUESTS = 8;
 /** Statuses of a store that does not implement ListObjectVersions, or does not permit it. */
 const VERSIONS_UNAVAILABLE: ReadonlySet<number | undefined> = new Set([400, 403, 404, 405, 501]);
 
 /** Yields nothing until the listing is complete: some stores return keys out of order or more than once. */
 export async function* listObjects(requests: S3Requests, prefix: string, call: ListCall): AsyncGenerator<StoredObject> {
-  const sizes = await new Listing(requests, prefix, call).read();
-  for (const key of [...sizes.keys()].sort()) {
-    const name = key.slice(requests.settings.prefix.length);
-    if (name !== PROBE_NAME) yield { name, bytes: sizes.get(key) ?? 0 };
-  }
+  yield* await new Listing(requests, prefix, call).read();
+}
+
+interface ListedEntry extends ListedClass {
+  readonly Key?: string | undefined;
+  readonly Size?: number | undefined;
 }
 
 class Listing {
@@ -39,6 +42,8 @@ class Listing {
   readonly #call: ListCall;
   /** Sizes of the objects found so far, by full key. */
   readonly #sizes = new Map<string, number>();
+  /** The keys whose storage class allows that they are archived. */
+  readonly #cold = new Set<string>();
   /** The Server header of the latest ListObjectsV2 response. */
   #server = '';
 
@@ -50,10 +55,33 @@ class Listing {
     this.#call = call;
   }
 
-  async read(): Promise<ReadonlyMap<string, number>> {
+  async read(): Promise<StoredObject[]> {
     await this.#readObjects();
     if (this.#server !== 'AmazonS3') await this.#readTails();
-    return this.#sizes;
+    const archived = await this.#findArchived();
+    return [...this.#sizes.keys()]
+      .sort()
+      .map((key) => ({
+        name: this.#nameOf(key),
+        bytes: this.#sizes.get(key) ?? 0,
+        ...(archived.has(key) && { isArchived: true }),
+      }))
+      .filter(({ name }) => name !== PROBE_NAME);
+  }
+
+  async #findArchived(): Promise<ReadonlySet<string>> {
+    const archived = new Set<string>();
+    const check = async (key: string): Promise<void> => {
+      if (await isArchived(this.#requests, this.#nameOf(key), this.#call.signal)) archived.add(key);
+      this.#call.onProgress?.();
+    };
+    for (const keys = [...this.#cold]; keys.length > 0;)
+      await Promise.all(keys.splice(0, CONCURRENT_REQUESTS).map(check));
+    return archived;
+  }
+
+  #nameOf(key: string): string {
+    return key.slice(this.#requests.settings.prefix.length);
   }
 
   /** Returns the directories, if there is a delimiter. */
@@ -70,8 +98,8 @@ class Listing {
         },
         { step: 'deserialize' },
       );
-      const response = await this.#send((client, options) => client.send(command, options));
-      for (const { Key, Size } of response.Contents ?? []) this.#add(Key, Size);
+      const response = await this.#send((client, options) => having('IsTruncated', client.send(command, options)));
+      for (const entry of response.Contents ?? []) this.#add(entry);
       directories.push(...(response.CommonPrefixes ?? []).flatMap(({ Prefix }) => Prefix ?? []));
       if (response.IsTruncated !== true) return directories;
       const next = response.NextContinuationToken;
@@ -99,7 +127,7 @@ class Listing {
     }
     const directories = await this.#readObjects('/');
     while (directories.length > 0) {
-      const batch = directories.splice(0, CONCURRENT_DIRECTORIES);
+      const batch = directories.splice(0, CONCURRENT_REQUESTS);
       await Promise.all(batch.map((path) => this.#readVersions({ Prefix: path, KeyMarker: lastKeys.get(path) })));
     }
   }
@@ -108,9 +136,9 @@ class Listing {
     let request: ListObjectVersionsRequest = { ...this.#scope, ...start };
     for (let page = 1; ; page++) {
       const command = new ListObjectVersionsCommand(request);
-      const response = await this.#send((client, options) => client.send(command, options));
+      const response = await this.#send((client, options) => having('IsTruncated', client.send(command, options)));
       const { Versions, DeleteMarkers, NextKeyMarker: KeyMarker, NextVersionIdMarker } = response;
-      for (const { Key, Size, IsLatest } of Versions ?? []) if (IsLatest === true) this.#add(Key, Size);
+      for (const version of Versions ?? []) if (version.IsLatest === true) this.#add(version);
       // A store that ignores `?versions` responds with an ordinary listing.
       if (response.IsTruncated !== true || (Versions ?? DeleteMarkers ?? KeyMarker) === undefined) return;
       const VersionIdMarker = NextVersionIdMarker || undefined;
@@ -127,7 +155,7 @@ class Listing {
     if (directories.length === 0) return false;
     if (Key === undefined || !Key.includes('/', this.#scope.Prefix.length)) return true;
     const command = new HeadObjectCommand({ Bucket: this.#scope.Bucket, Key });
-    const { VersionId = 'null' } = await this.#send((client, options) => client.send(command, options));
+    const { VersionId = 'null' } = await this.#send((client, options) => ofObject(client.send(command, options)));
     return VersionId !== 'null';
   }
 
@@ -137,8 +165,13 @@ class Listing {
     return response;
   }
 
-  #add(key = '', bytes = 0): void {
-    if (key.startsWith(this.#scope.Prefix)) this.#sizes.set(key, bytes);
+  #add(entry: ListedEntry): void {
+    const { Key, Size = 0 } = entry;
+    if (Key === undefined)
+      throw new S3Error(this.#requests.urlOf(this.#prefix), unexpected('lists an object without a key'));
+    if (!Key.startsWith(this.#scope.Prefix)) return;
+    this.#sizes.set(Key, Size);
+    if (mayBeArchived(entry)) this.#cold.add(Key);
   }
 
   /** Returning what was found so far would claim that the rest of the backup does not exist. */

@@ -7,9 +7,11 @@ import {
   PutObjectCommand,
   UploadPartCommand,
   type CompletedPart,
+  type HeadObjectOutput,
 } from '@aws-sdk/client-s3';
 import { contentMd5 } from './hash.ts';
 import { S3Error, type S3Requests, type Run } from './requests.ts';
+import { having, ofObject, unexpected } from './responses.ts';
 
 /** Some servers require all parts but the last to have the same size. */
 export const PART_BYTES = 8 * 1024 * 1024;
@@ -60,14 +62,14 @@ export class S3Upload {
       IfNoneMatch: '*',
       ...(await contentMd5(bytes)),
     });
-    await this.#send({ bytes: bytes.length }, (client, options) => client.send(command, options));
+    await this.#send({ bytes: bytes.length }, (client, options) => having('ETag', client.send(command, options)));
   }
 
   async #writeParts(first: Uint8Array, rest: AsyncIterable<Uint8Array>): Promise<boolean> {
     // Check first: the conditional write would detect a conflict only after the whole upload.
     if (await this.#exists()) return false;
     const { UploadId } = await this.#send({}, (client, options) =>
-      client.send(new CreateMultipartUploadCommand(this.#target), options),
+      having('UploadId', client.send(new CreateMultipartUploadCommand(this.#target), options)),
     );
     const upload = { ...this.#target, UploadId };
     let isMade = false;
@@ -78,13 +80,20 @@ export class S3Upload {
         IfNoneMatch: '*',
         MultipartUpload: { Parts: parts },
       });
-      const workMs = bytes / JOINED_BYTES_PER_MS;
-      isMade = await this.#isMadeBy(this.#send({ workMs }, (client, options) => client.send(command, options)));
+      isMade = await this.#isMadeBy(this.#complete(command, bytes));
       return isMade;
     } finally {
       // Otherwise the parts would be stored and billed indefinitely.
       if (!isMade) this.#requests.clear((signal) => this.#abandon(upload, signal));
     }
+  }
+
+  /** The server sends status 200 before it knows the outcome. Unless the body confirms it, the object must. */
+  async #complete(command: CompleteMultipartUploadCommand, bytes: number): Promise<void> {
+    const workMs = bytes / JOINED_BYTES_PER_MS;
+    const { ETag } = await this.#send({ workMs }, (client, options) => client.send(command, options));
+    if (ETag !== undefined || (await this.#head())?.ContentLength === bytes) return;
+    throw new S3Error(this.#requests.urlOf(this.#name), unexpected('the object was not created'));
   }
 
   async #sendParts(
@@ -98,8 +107,10 @@ export class S3Upload {
       const PartNumber = parts.length + 1;
       if (PartNumber > PARTS_MAX) throw new Error(TOO_LARGE);
       const command = new UploadPartCommand({ ...upload, PartNumber, Body: part, ...(await contentMd5(part)) });
-      const { ETag } = await this.#send({ bytes: part.length }, (client, options) => client.send(command, options));
-      parts.push({ PartNumber, ...(ETag !== undefined && { ETag }) });
+      const { ETag } = await this.#send({ bytes: part.length }, (client, options) =>
+        having('ETag', client.send(command, options)),
+      );
+      parts.push({ PartNumber, ETag });
       bytes += part.length;
     };
     const send = (part: Uint8Array): Promise<void> => {
@@ -139,12 +150,20 @@ export class S3Upload {
   }
 
   async #exists(): Promise<boolean> {
+    const head = await this.#head();
+    if (head === undefined || head.ETag !== undefined) return head !== undefined;
+    throw new S3Error(this.#requests.urlOf(this.#name), unexpected('has no ETag'));
+  }
+
+  /** Resolves to undefined if there is no such object. */
+  async #head(): Promise<HeadObjectOutput | undefined> {
     try {
-      await this.#send({}, (client, options) => client.send(new HeadObjectCommand(this.#target), options));
-      return true;
+      return await this.#send({}, (client, options) =>
+        ofObject(client.send(new HeadObjectCommand(this.#target), options)),
+      );
     } catch (error) {
       // Amazon S3 reports a missing object as 403 unless the caller may list the whole bucket.
-      if (error instanceof S3Error && (error.status === 404 || error.status === 403)) return false;
+      if (error instanceof S3Error && (error.status === 404 || error.status === 403)) return undefined;
       throw error;
     }
   }
