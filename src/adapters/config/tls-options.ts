@@ -181,6 +181,7 @@ function settingsOf(
     requiresCertificate: authorities !== undefined || values.get(side.certAuth),
     allowedCommonNames: values.get(side.allowedCn),
     allowedHostnames: values.get(side.allowedHostname),
+    peerUsage: side === PEER ? values.get('peer-cert-usage') : 'client',
     dialServerName: side === PEER ? serverNameOf(values, authorities) : undefined,
     checksAddress: side === PEER && !values.get('peer-skip-client-san-verification'),
   };
@@ -193,6 +194,7 @@ const OPEN = {
   requiresCertificate: false,
   allowedCommonNames: [],
   allowedHostnames: [],
+  peerUsage: 'client',
   dialServerName: undefined,
   checksAddress: false,
 } as const;

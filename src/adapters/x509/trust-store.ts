@@ -149,6 +149,10 @@ function isTrustedFor({ trustedUsages, rejectedUsages }: TrustedCertificate, usa
   return !hasUsage(rejectedUsages, usage) && (trustedUsages.length === 0 || hasUsage(trustedUsages, usage));
 }
 
+export function allowsUsage({ usages }: Certificate, usage: Usage): boolean {
+  return usages.length === 0 || hasUsage(usages, usage);
+}
+
 function hasUsage(usages: readonly string[], usage: Usage): boolean {
   return usages.includes(USAGES[usage]) || usages.includes(ANY_USAGE);
 }
@@ -182,8 +186,7 @@ function whyNoIssuer(issuer: Certificate, below: Path, isAnchor: boolean): strin
 
 /** The checks for a complete path. */
 function whyRestricted(path: Path, usage: Usage): string | undefined {
-  const allowsUsage = ({ usages }: Certificate): boolean => usages.length === 0 || hasUsage(usages, usage);
-  if (!path.every(allowsUsage)) return 'certificate specifies an incompatible key usage';
+  if (!path.every((each) => allowsUsage(each, usage))) return 'certificate specifies an incompatible key usage';
   const allowsNames = ({ nameConstraints }: Certificate, at: number): boolean =>
     nameConstraints === undefined ||
     path.slice(0, at).every(({ altNames }) => altNames.every((name) => allowsName(nameConstraints, name)));

@@ -41,6 +41,8 @@ export interface TlsSettings {
   readonly allowedCommonNames: readonly string[];
   /** The other side's certificate must be for one of these names or addresses; empty: any. */
   readonly allowedHostnames: readonly string[];
+  /** The usage that a connecting peer's certificate must allow (x509/peer-usage.ts). `client` on the client side. */
+  readonly peerUsage: 'auto' | 'server' | 'client';
   /** Replaces the dialled host as the server name (SNI) and as the name that the server's certificate must match. */
   readonly dialServerName: string | undefined;
   /** If a client's certificate lists names or addresses, the client must connect from one of them. */

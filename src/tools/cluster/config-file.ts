@@ -23,6 +23,11 @@ export const DEFAULT_OPTIONS: Options = {
   'watch-progress-notify-interval': 5_000_000_000,
 };
 
+/** Members recognize only a CA that the commands created. Under a given one, the commands issue the same certificates. */
+export function newClusterOptions(isCaGiven: boolean): Options {
+  return isCaGiven ? { ...DEFAULT_OPTIONS, 'peer-cert-usage': 'server' } : DEFAULT_OPTIONS;
+}
+
 const ADDRESS_KEY = /^(?:listen-|advertise-client-urls$|initial-advertise-peer-urls$)/;
 /** These describe one member, or could make it begin a cluster of its own. */
 const OWN_KEY =

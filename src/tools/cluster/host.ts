@@ -95,18 +95,19 @@ export interface Supervisor {
 export function layoutOf(configDir: string, dataDir: string): Layout {
   const pkiDir = join(configDir, 'pki');
   const pairs = { server: pairIn(pkiDir, 'server'), peer: pairIn(pkiDir, 'peer'), client: pairIn(pkiDir, 'client') };
+  const caCertificates = join(pkiDir, 'ca.crt');
   return {
     configDir,
     configFile: join(configDir, 'quorate.yaml'),
     caKey: join(configDir, 'ca.key'),
     pkiDir,
-    caCertificates: join(pkiDir, 'ca.crt'),
+    caCertificates,
     backupKey: join(pkiDir, 'backup.key'),
     environmentFile: join(configDir, 'backup.env'),
     clientsDir: join(configDir, 'clients'),
     recordFile: join(configDir, 'operation.json'),
     dataDir,
-    certificates: { isExternal: false, pairs },
+    certificates: { isExternal: false, pairs, forPeers: { cacert: caCertificates, ...pairs.peer } },
   };
 }
 

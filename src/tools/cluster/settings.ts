@@ -1,6 +1,7 @@
 /** What all members of a cluster share: the CA, the options, and what the backup needs. */
 import { randomBytes } from 'node:crypto';
 import { keyId, parseEncryptionKey } from '#adapters/backup/key.ts';
+import { newCaName } from '#adapters/x509/peer-usage.ts';
 import { Authority, newKey, onlyCertificates } from './authority.ts';
 import { mergeOptions, sharedOptions, storeOf, type Installed, type Options } from './config-file.ts';
 import { readBytes, readText } from './files.ts';
@@ -63,8 +64,7 @@ export function newBackupKey(): string {
 }
 
 export async function newCa(caKey: string = newKey()): Promise<Pick<ClusterSettings, 'caCertificates' | 'caKey'>> {
-  // Verifiers find an issuer by its name, so the two CAs of a rotation need different names.
-  const { certificate } = await Authority.create(`quorate-ca-${randomBytes(4).toString('hex')}`, caKey);
+  const { certificate } = await Authority.create(newCaName(), caKey);
   return { caCertificates: certificate.toString(), caKey };
 }
 

@@ -2,7 +2,7 @@
 import { humanDuration } from '#core/base/human-duration.ts';
 import { fixedRelease, neededUpgrade } from '#core/membership/etcd-releases.ts';
 import { minorOf } from '#core/membership/versions.ts';
-import { isQuorate, known, metric, Missing, type ClusterFacts, type MemberFacts, type Observed } from './facts.ts';
+import { isQuorate, known, mayHaveAuth, Missing, type ClusterFacts, type MemberFacts, type Observed } from './facts.ts';
 import { eachMember, note, ok, warning, type Finding, type Findings, ADD_METRICS } from './finding.ts';
 
 export const NESTED_TXN_RISK =
@@ -16,15 +16,11 @@ export function checkVersions(facts: ClusterFacts): Findings {
   const all = new Set(facts.members.flatMap((member) => known(versionOf(member)) ?? []));
   const etcds = [...all].filter((version) => !version.startsWith(QUORATE));
   const newest = Math.max(...etcds.map(minorOf));
-  // The auth store begins at revision 1. Asking whether authentication is on would write to the log.
-  const mayHaveAuth = facts.members.some(
-    ({ scrape }) => !(scrape instanceof Missing) && metric(scrape, 'etcd_debugging_auth_revision') > 1,
-  );
   const judge = (version: string): Finding => {
     if (version === EARLY_QUORATE) return note(version, 'run `quorate --version` on its machine');
     const isEtcd = etcds.includes(version);
     const name = isEtcd ? `etcd ${version}` : version;
-    const needed = isEtcd ? neededUpgrade(version, mayHaveAuth) : undefined;
+    const needed = isEtcd ? neededUpgrade(version, mayHaveAuth(facts)) : undefined;
     if (isEtcd && newest - minorOf(version) > 1) {
       return warning(`${name} is more than one minor version behind another etcd member`, 'upgrade it');
     }

@@ -95,6 +95,8 @@ export interface ClientPort {
 export interface PeerPort extends Pick<ClientPort, 'url' | 'certificates'> {
   /** What a client without credentials gets: no connection, the peer protocol, or also the keys. */
   readonly access: Observed<'closed' | 'open' | 'keys'>;
+  /** Whether a closed port admits doctor's certificate. Absent unless that is only for clients, as an application's is. */
+  readonly admitsClient?: Observed<boolean>;
 }
 
 /** An endpoint at which no member, or not the expected one, responded. */
@@ -186,4 +188,11 @@ export function ageMs(scrape: Scrape, timestamp: MetricName): number {
 /** What the member counts against its quota. undefined for etcd, and for quorate up to 0.4.0. */
 export function quotaUsedBytes({ metrics }: Scrape): number | undefined {
   return total(metrics, 'quorate_quota_used_bytes');
+}
+
+/** The auth store begins at revision 1. Asking whether authentication is on would write to the log. */
+export function mayHaveAuth({ members }: ClusterFacts): boolean {
+  return members.some(
+    ({ scrape }) => !(scrape instanceof Missing) && metric(scrape, 'etcd_debugging_auth_revision') > 1,
+  );
 }

@@ -2,6 +2,7 @@
 import { DAY_MS, humanDuration } from '#core/base/human-duration.ts';
 import {
   known,
+  mayHaveAuth,
   Missing,
   type Certificate,
   type ClientPort,
@@ -34,6 +35,7 @@ const NOT_REACHED = new Missing('not reached');
 const REQUIRE_CREDENTIALS = 'set --client-cert-auth, or run `etcdctl auth enable`: see docs/security.md';
 const RENEW = 'renew it: see "Renewal and revocation" in docs/security.md';
 const PROTECT_PEERS = 'use https peer URLs with --peer-client-cert-auth: see docs/security.md';
+const EXCLUDE_CLIENTS = 'set --peer-cert-usage=server, or --peer-cert-allowed-cn: see "Trust" in docs/security.md';
 
 type Chain = Observed<readonly Certificate[]>;
 
@@ -108,7 +110,11 @@ export function checkAuthentication(facts: ClusterFacts): Findings {
     const flags = known(scrape)?.flags ?? {};
     const findings = ports.map((port) => accessFinding(port, flags.listenClientUrls ?? []));
     const isProtected = ports.every(({ requires }) => requires !== 'nothing');
-    const peers = peerPorts.flatMap((port) => peerFindings(port, flags, isProtected));
+    const peers = peerPorts.flatMap((port) => [
+      ...peerFindings(port, flags, isProtected),
+      // Without authentication, a client's certificate gives full access anyway.
+      ...(mayHaveAuth(facts) ? clientAsPeerFindings(port) : []),
+    ]);
     // A login protects all listeners, but a certificate only those with TLS.
     if (ports.some(({ requires }) => requires === 'a login')) return [...findings, ...peers];
     const others = [...listenerFindings(ports, peerPorts, flags), ...peers];
@@ -131,6 +137,14 @@ function peerFindings(
   if (access instanceof Missing) return [note(`its peer port ${url} was not examined: ${access.reason}`)];
   if (access === 'keys') return [note('clients on the same machine can read from its peer port', PROTECT_PEERS)];
   return isLocal ? [] : [note(`any host that reaches ${url} can act as a peer`, PROTECT_PEERS)];
+}
+
+function clientAsPeerFindings({ url, admitsClient }: PeerPort): Finding[] {
+  if (admitsClient === undefined) return [];
+  if (admitsClient instanceof Missing)
+    return [note(`its peer port ${url} was not tried with a client's certificate: ${admitsClient.reason}`)];
+  if (!admitsClient) return [ok("the peer port rejects a client's certificate")];
+  return [warning(`its peer port ${url} admits a client's certificate, and checks no permissions`, EXCLUDE_CLIENTS)];
 }
 
 /** Plaintext listeners that doctor did not contact, because no member advertises them. */

@@ -124,4 +124,12 @@ export const OWN_OPTIONS = [
     fileKey: 'client-transport-security/allowed-cn',
     help: "Allowed common names; a client's certificate must have one. etcd reads this only from a file.",
   },
+  {
+    name: 'peer-cert-usage',
+    type: 'string',
+    default: 'auto',
+    choices: ['auto', 'server', 'client'],
+    support: 'supported',
+    help: "Usage that a peer's certificate must allow: server, which keeps applications out, or client, as in etcd. auto requires server if quorate created the CA (docs/security.md).",
+  },
 ] as const satisfies readonly OptionSpec[];

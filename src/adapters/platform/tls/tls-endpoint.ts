@@ -1,5 +1,5 @@
 /** TLS for one side, clients or peers: listeners that enforce the settings, and options for dialing. */
-import type { X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import type { ConnectionOptions, SecureContext, TLSSocket } from 'node:tls';
 import tls from 'node:tls';
 import type { LookupFunction, Server } from 'node:net';
@@ -16,6 +16,7 @@ import { fileBackedCredentials, revocationSource, type TlsCredentials } from './
 import { FileBacked, FileProblem } from './file-backed.ts';
 import { sendBadCertificate } from './refusal-alert.ts';
 import { expectingHost } from '../../x509/host-match.ts';
+import { whyNoPeer } from '../../x509/peer-usage.ts';
 import { CertificateRefusal, presentedChain, verifyServer } from '../../x509/verify-socket.ts';
 import { createTlsServer } from './tls-server.ts';
 import { WeakKeyLog } from './weak-key-log.ts';
@@ -139,7 +140,9 @@ export class TlsEndpoint {
       // Defence in depth: TLS has already required a certificate, and a resumed session must be no exception.
       return settings.requiresCertificate ? "tls: client didn't provide a certificate" : undefined;
     }
-    const reason = whyNotAllowed(settings, certificate) ?? this.#whyRevoked(chain);
+    const dialing = (): X509Certificate => new X509Certificate(must(this.#dialing.lastGood.cert, 'a certificate'));
+    const reason =
+      whyNotAllowed(settings, certificate) ?? whyNoPeer(settings, certificate, dialing) ?? this.#whyRevoked(chain);
     if (reason !== undefined) return reason;
     this.#weakKeys.check(certificate, remoteOf(socket));
     const address = socket.remoteAddress;

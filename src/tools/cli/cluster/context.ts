@@ -62,11 +62,14 @@ export async function withContext<T>(
     };
     return { cacert: fileOf(ca), cert: fileOf(cert), key: fileOf(key) };
   };
-  const connect = (credentials?: Credentials): ClusterClient =>
-    new ClusterClient(
-      { ...ownConnection(args, host), ...(credentials && asFiles(credentials)) },
-      listenersOf(host.layout),
-    );
+  const connect = (credentials?: Credentials): ClusterClient => {
+    const { layout } = host;
+    const settings = { ...ownConnection(args, host), ...(credentials && asFiles(credentials)) };
+    const listeners = listenersOf(layout);
+    // Other credentials may be for a CA that the member's own pair does not belong to.
+    const usesOwnPairs = layout.certificates.isExternal || settings.cert === pairOf(layout, 'client').cert;
+    return new ClusterClient(settings, usesOwnPairs ? listeners : { ...listeners, peer: undefined });
+  };
   try {
     return await body({ host, report, connect, timeoutMs });
   } finally {

@@ -1,6 +1,9 @@
 /** Examines an advertised peer URL. etcd serves its whole gRPC API there, under the peers' TLS settings. */
-import { known, Missing, type PeerPort } from '../../doctor/facts.ts';
+import { X509Certificate } from 'node:crypto';
+import { isOnlyForClients } from '#adapters/x509/peer-usage.ts';
+import { known, Missing, type Observed, type PeerPort } from '../../doctor/facts.ts';
 import { messageOf } from '#core/base/thrown.ts';
+import { tlsFiles } from '../client/channel.ts';
 import { HttpClient } from '../client/http.ts';
 import type { ConnectionSettings } from '../client/options.ts';
 import type { Route } from '../client/routes.ts';
@@ -29,7 +32,10 @@ export async function examinePeerPort(
     checksCertificates ? readCertificates(route, settings) : SKIPPED,
     checksAccess ? accessOf(route, anonymous, mayServeKeys) : SKIPPED,
   ]);
-  return { url: route.endpoint, certificates, access };
+  const port = { url: route.endpoint, certificates, access };
+  const cert = access === 'closed' ? tlsFiles(settings).cert : null;
+  if (cert === null || !isOnlyForClients(new X509Certificate(cert))) return port;
+  return { ...port, admitsClient: await admits(route, { ...settings, skipVerify: true }) };
 }
 
 async function accessOf(
@@ -37,14 +43,21 @@ async function accessOf(
   settings: ConnectionSettings,
   mayServeKeys: boolean,
 ): Promise<PeerPort['access']> {
+  const isAdmitted = await admits(route, settings);
+  if (isAdmitted instanceof Missing) return isAdmitted;
+  if (!isAdmitted) return 'closed';
+  return mayServeKeys && known(await readAnonymously(route, settings)) === 'nothing' ? 'keys' : 'open';
+}
+
+async function admits(route: Route, settings: ConnectionSettings): Promise<Observed<boolean>> {
   const client = new HttpClient(route, { ...settings, commandTimeoutMs: settings.dialTimeoutMs });
   try {
     await client.get('/version');
+    return true;
   } catch (error) {
     const reason = messageOf(error).trim();
-    return route.isTls && REJECTED.test(reason) ? 'closed' : new Missing(reason);
+    return route.isTls && REJECTED.test(reason) ? false : new Missing(reason);
   } finally {
     client.close();
   }
-  return mayServeKeys && known(await readAnonymously(route, settings)) === 'nothing' ? 'keys' : 'open';
 }

@@ -4,6 +4,8 @@ import { dirname, join } from 'node:path';
 import { pairIn, type KeyPair, type Layout } from '../host.ts';
 import type { NodeFiles } from './node-files.ts';
 
+const PEER_RESTRICTIONS = ['peer-cert-allowed-cn', 'peer-cert-allowed-hostname', 'peer-cert-usage'];
+
 export function certificatesOf(node: NodeFiles): Pick<Layout, 'caCertificates' | 'pkiDir' | 'certificates'> {
   const manifest = node.hasMember ? node.read() : undefined;
   const flags = manifest?.flags ?? {};
@@ -22,8 +24,7 @@ export function certificatesOf(node: NodeFiles): Pick<Layout, 'caCertificates' |
   const clients = [pairIn(pkiDir, 'healthcheck-client'), pairIn(dirname(pkiDir), 'apiserver-etcd-client')];
   const client = clients.find(({ key }) => existsSync(key)) ?? server;
   const cacert = fileOf('peer-trusted-ca-file') ?? caCertificates;
-  const isRestricted =
-    cacert !== caCertificates || 'peer-cert-allowed-cn' in flags || 'peer-cert-allowed-hostname' in flags;
+  const isRestricted = cacert !== caCertificates || PEER_RESTRICTIONS.some((flag) => flag in flags);
   const forPeers = isRestricted ? { cacert, ...(pairOf('peer-client-') ?? peer) } : undefined;
   return { caCertificates, pkiDir, certificates: { isExternal: true, pairs: { server, peer, client }, forPeers } };
 }

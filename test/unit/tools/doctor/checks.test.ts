@@ -139,6 +139,11 @@ test('a healthy cluster has no problems, and every check reports ok', () => {
   );
 });
 
+test("without users, a client's certificate at the peer port gains nothing", () => {
+  const peerPorts = [{ url: 'https://b:2380', certificates: [], access: 'closed', admitsClient: true }] as const;
+  expect(examine({ b: { peerPorts } }).problems).toEqual([]);
+});
+
 test("the machine's files show an expired client, and settings that are not in effect", () => {
   const certificate = { subject: 'CN=apiserver', validFromMs: -2e9, validToMs: -1e9 };
   const local = {
@@ -229,6 +234,16 @@ test.for<[string, Record<string, Change>, RegExp]>([
     'an open peer port',
     { b: { peerPorts: [{ url: 'http://b:2380', certificates: [], access: 'keys' }] } },
     /^warning authentication \[b\] its peer port/,
+  ],
+  [
+    "a peer port that admits a client's certificate beside authentication",
+    {
+      b: {
+        series: { etcd_debugging_auth_revision: 5 },
+        peerPorts: [{ url: 'https://b:2380', certificates: [], access: 'closed', admitsClient: true }],
+      },
+    },
+    /^warning authentication \[b\] its peer port .* admits a client's certificate/,
   ],
   [
     'a plaintext gateway',

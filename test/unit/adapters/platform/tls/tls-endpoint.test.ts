@@ -5,6 +5,7 @@ import net, { type AddressInfo, type Socket } from 'node:net';
 import tls, { type ConnectionOptions } from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { TlsEndpoint, type TlsListenerOptions } from '#adapters/platform/tls/tls-endpoint.ts';
+import { newCaName } from '#adapters/x509/peer-usage.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { TlsSettings } from '#core/ports/tls-settings.ts';
 import { type Authority, CertificateFolder, type Issued } from '../../../../support/certificates.ts';
@@ -303,6 +304,42 @@ describe("the check of a peer's source address", () => {
     const byAddress = await listen({ checksAddress: true });
     const placed = await ca.issue('placed', { hosts: ['10.0.0.1'] });
     await expectRejected(byAddress, placed, /^x509: certificate is valid for 10\.0\.0\.1, not 127\.0\.0\.1$/);
+  });
+});
+
+describe("the usage of a peer's certificate", () => {
+  const KINDS = {
+    member: {},
+    // As `rotate-ca` issues one for its checks.
+    'nameless member': { hosts: [] },
+    'separate peer client': { usages: ['client'] },
+    application: { hosts: [], usages: ['client'] },
+  } as const;
+  type Kind = keyof typeof KINDS;
+  const OWN = 'quorate-ca-0123abcd';
+  const CLIENTS: Kind[] = ['separate peer client', 'application'];
+
+  test.each<[string, string, Kind, Partial<TlsSettings>, Kind[]]>([
+    ['a CA of the commands', OWN, 'member', {}, CLIENTS],
+    ['a new CA of the commands', newCaName(), 'member', {}, CLIENTS],
+    ['another CA', 'etcd-ca', 'member', {}, []],
+    ['another CA, if server is required', 'etcd-ca', 'member', { peerUsage: 'server' }, CLIENTS],
+    ['a CA of the commands, if client suffices', OWN, 'member', { peerUsage: 'client' }, []],
+    ['allowed names', OWN, 'member', { allowedCommonNames: Object.keys(KINDS) }, []],
+    ['separate peer client certificates', OWN, 'separate peer client', {}, ['application']],
+    ['separate peer client certificates without hosts', OWN, 'application', {}, []],
+  ])('with %s', async (_, caName, dialsAs, changes, expected) => {
+    const authority = await folder.authority(caName);
+    const own = await authority.issue('own');
+    const { dialing, authorities } = mutualTls(await authority.issue('dialing', KINDS[dialsAs]), authority.caFile);
+    const running = await listen({ dialing, authorities, peerUsage: 'auto', ...changes }, {}, own);
+    const rejected: string[] = [];
+    for (const [kind, options] of Object.entries(KINDS)) {
+      const presented = await authority.issue('presented', { ...options, commonName: kind });
+      if (!(await tryConnect(running.port, presented, { ca: authority.cert })).isAccepted) rejected.push(kind);
+    }
+    expect(rejected).toEqual(expected);
+    expect(rejections(running).filter((error) => !String(error).includes('--peer-cert-usage=client'))).toEqual([]);
   });
 });
 
