@@ -102,7 +102,7 @@ async function listed(behaviour: Behaviour, backup: readonly Entry[] = BACKUP): 
       ? (behaviour.versions ?? versionsPage(all, query))
       : objectsPage(all, query, behaviour);
     const isVersioned = method === 'HEAD' && backup.some(({ isDeleted }) => isDeleted);
-    const headers = { server: behaviour.server, ...(isVersioned && { 'x-amz-version-id': 'b' }) };
+    const headers = { server: behaviour.server, etag: '"1"', ...(isVersioned && { 'x-amz-version-id': 'b' }) };
     return Promise.resolve({ ...response, headers });
   };
   const store = await openObjectStore(url);

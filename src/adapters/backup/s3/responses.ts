@@ -12,7 +12,7 @@ interface ObjectHeaders {
 }
 
 /** Passes on a response that has `field`, and rejects any other. */
-export async function having<T, K extends keyof T & string>(field: K, pending: Promise<T>): Promise<T> {
+export async function having<T>(field: keyof T & string, pending: Promise<T>): Promise<T> {
   const response = await pending;
   if (response[field] === undefined) throw unexpected(`has no ${field}`);
   return response;
