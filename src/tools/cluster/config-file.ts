@@ -57,7 +57,7 @@ function fileStore(layout: Layout): SettingsStore {
     check: (text) => checkConfig(configFile, text),
     options: (text) => parseOptions(configFile, text),
     translate: (options) => options,
-    environment: () => parseEnvironment(readText(environmentFile) ?? ''),
+    environment: () => parseEnvironment(environmentFile, readText(environmentFile) ?? ''),
     render: (options, environment) => {
       const old = storedFiles(layout);
       const before = parseOptions(configFile, old.config);

@@ -78,7 +78,7 @@ describe('text from the operator', () => {
     const environment = { AWS_SECRET_ACCESS_KEY: secret, LD_PRELOAD: 'x' };
     expect(mergeSettings({ environment, options: { 'backup-to': 'file:///b' } }).environment).toEqual({});
     const text = environmentText(mergeSettings({ environment, options: { 'backup-to': 's3://b' } }).environment ?? {});
-    expect(parseEnvironment(text)).toEqual({ AWS_SECRET_ACCESS_KEY: secret });
+    expect(parseEnvironment('backup.env', text)).toEqual({ AWS_SECRET_ACCESS_KEY: secret });
     expect(execFileSync('sh', ['-c', `${text}printf %s "$AWS_SECRET_ACCESS_KEY"`], { encoding: 'utf8' })).toBe(secret);
   });
 
