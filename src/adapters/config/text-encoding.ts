@@ -12,14 +12,9 @@ const LINE_END = /\r\n?|\n/g;
  * for anything else: a code page cannot be detected, and a wrong guess would silently change names.
  */
 export function decodeText(bytes: Uint8Array): string {
-  return decodeVerbatim(bytes).replaceAll(LINE_END, '\n');
-}
-
-/** As decodeText(), but keeps the line ends. */
-export function decodeVerbatim(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
   if (!isText(bytes, encoding)) throw new EncodingProblem(problemOf(bytes, encoding));
-  return new TextDecoder(encoding).decode(bytes);
+  return new TextDecoder(encoding).decode(bytes).replaceAll(LINE_END, '\n');
 }
 
 function isText(bytes: Uint8Array, encoding: string): boolean {

@@ -9,7 +9,7 @@ import { ROOT } from '#core/auth/auth-info.ts';
 import { EtcdError } from '#core/base/etcd-error.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
-import { decodeVerbatim } from '#adapters/config/text-encoding.ts';
+import { decodeText } from '#adapters/config/text-encoding.ts';
 import { readGivenFile } from '#adapters/platform/given-files.ts';
 import type { Caller } from '#server/callers/caller.ts';
 import type { PasswordHasher } from '#server/callers/password-hasher.ts';
@@ -18,6 +18,8 @@ import { sleep } from '#server/sleep.ts';
 
 const RETRY_MS = 100;
 const ANONYMOUS: Caller = { token: undefined, commonName: undefined, cancelled: false };
+/** Control and format characters, and all white space but the plain space. */
+const INVISIBLE = /[\p{Cc}\p{Cf}]|[^\S ]/u;
 const LOOPBACK = /^(?:localhost|127\.[\d.]+|::1)$/i;
 
 export type RootPasswordDeps = Pick<Server, 'auth' | 'clock' | 'core' | 'logger'>;
@@ -53,10 +55,27 @@ export function hasOpenPeerPort({ listenPeerUrls, peerTls }: ServerConfig): bool
   );
 }
 
+/**
+ * Returns the file's only line that is not blank. Throws if the password could differ from what an editor shows: once
+ * authentication is on, a corrected file has no effect.
+ */
+export function passwordIn(content: Uint8Array): string {
+  const lines = decodeText(content).split('\n');
+  const [password, ...others] = lines.filter((line) => line.trim() !== '');
+  if (password === undefined) throw new Error('the password is empty');
+  if (others.length > 0) throw new Error(`it has ${1 + others.length} lines of text: keep only the password`);
+  const refuse = (finding: string): Error =>
+    new Error(`the password ${finding}: remove it, or set such a password with \`etcdctl user add root\``);
+  if (password.startsWith(' ')) throw refuse('begins with a space');
+  if (password.endsWith(' ')) throw refuse('ends with a space');
+  const invisible = INVISIBLE.exec(password)?.[0].codePointAt(0)?.toString(16).toUpperCase().padStart(4, '0');
+  if (invisible !== undefined) throw refuse(`holds U+${invisible}, which is white space or invisible`);
+  return password;
+}
+
 async function hashFile(hasher: Pick<PasswordHasher, 'hash'>, file: string): Promise<string> {
   try {
-    const password = decodeVerbatim(readGivenFile(file)).replace(/\r?\n$/, '');
-    if (password === '') throw new Error('the password is empty');
+    const password = passwordIn(readGivenFile(file));
     return Buffer.from(await hasher.hash(password, ANONYMOUS)).toString('base64');
   } catch (error) {
     throw new Error(`cannot enable authentication with --root-password-file=${file}: ${messageOf(error)}`, {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { enableAuthentication, hasOpenPeerPort } from '#member/wiring/root-password.ts';
+import { enableAuthentication, hasOpenPeerPort, passwordIn } from '#member/wiring/root-password.ts';
 import { startMember } from '../../../overload/member.ts';
 import { config } from '../../adapters/config/run.ts';
 
@@ -24,6 +24,23 @@ test('a slower member does not change the password with which another has enable
   await loop.until(enable('slower', delayed));
   expect(auth.enabled).toBe(true);
   expect(Buffer.from(auth.credentialsOf('root')!.passwordHash).toString()).toBe('faster');
+});
+
+test.each(['a b', 'a b\n', 'a b\n\n', 'a b\r\n\r\n', 'a b\r', '\ufeffa b\n', '\na b\n \n'])(
+  'the file %j holds the visible password',
+  (text) => expect(passwordIn(Buffer.from(text))).toBe('a b'),
+);
+
+test.each([
+  ['secret \n', 'ends with a space'],
+  ['  secret\n', 'begins with a space'],
+  ['secret\t\n', 'U+0009'],
+  ['secret\u00a0\n', 'U+00A0'],
+  ['\u200bsecret\n', 'U+200B'],
+  ['# root\nsecret\n', '2 lines of text'],
+  [' \n', 'empty'],
+])('the password file %j is refused', (text, cause) => {
+  expect(() => passwordIn(Buffer.from(text))).toThrow(cause);
 });
 
 const TLS = '--peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=a --peer-client-cert-auth';
