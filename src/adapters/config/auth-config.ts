@@ -75,7 +75,7 @@ function isCost(cost: number): boolean {
 
 function readToken(values: OptionValues): AuthConfig['token'] {
   const text = values.get('auth-token');
-  const [kind = ''] = text.split(',');
+  const [kind = ''] = itemsOf(text);
   if (kind === 'simple' || kind === '') {
     return { kind: 'simple', ttlMs: (values.get('auth-token-ttl') || SIMPLE_TTL_SECONDS_DEFAULT) * 1000 };
   }
@@ -95,7 +95,7 @@ function readToken(values: OptionValues): AuthConfig['token'] {
 /** Parses the name=value options of --auth-token. Throws ConfigError for a malformed or repeated option. */
 function jwtOptions(values: OptionValues): [string, string][] {
   const text = values.get('auth-token');
-  const [, ...parts] = text.split(',');
+  const [, ...parts] = itemsOf(text);
   const seen = new Set<string>();
   return parts.map((part) => {
     const [name = '', value, ...rest] = part.split('=');
@@ -104,6 +104,10 @@ function jwtOptions(values: OptionValues): [string, string][] {
     seen.add(name);
     return [name, value];
   });
+}
+
+function itemsOf(text: string): string[] {
+  return text.split(',').map((item) => item.trim());
 }
 
 function invalid(text: string, problem: string): Error {

@@ -38,7 +38,7 @@ function clusterText(name: string, advertised: readonly UrlAddress[], given: str
 /** `name=url,name=url`; a name may occur several times. */
 export function parseInitialCluster(text: string): InitialMember[] {
   const urlsByName = new Map<string, string[]>();
-  for (const item of text.split(',')) {
+  for (const item of text.split(/,\s*/)) {
     if (item === '') continue;
     const [, name = item, url = ''] = /^([^=]*)=(.*)$/s.exec(item) ?? [];
     urlsByName.set(name, [...(urlsByName.get(name) ?? []), peerUrl(url, item, text)]);

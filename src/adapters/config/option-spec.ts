@@ -39,6 +39,8 @@ export interface OptionSpec {
   readonly repeatable?: true;
   /** A list that a file nevertheless writes as comma-separated text. */
   readonly fileText?: true;
+  /** A list whose items, such as host names, hold no white space, comma or semicolon. */
+  readonly words?: true;
 }
 
 export interface OptionGroup {

@@ -5,6 +5,8 @@ import type { OptionSpec } from './option-spec.ts';
 import { type AnyOptionValue, isOwnOption } from './options.ts';
 import { listenAddresses, parseUrlList, UrlProblem } from './url-address.ts';
 
+const QUOTED = /^["'‘“]|["'’”]$/;
+
 /** An invalid value. The caller prefixes the message with the option and the value. */
 export class ValueProblem extends Error {
   override readonly name = 'ValueProblem';
@@ -50,7 +52,7 @@ export function valueFromFile(spec: OptionSpec, value: unknown): AnyOptionValue 
       return fileDuration(spec, value);
     case 'list':
       if (spec.fileText === true) return valueFromText(spec, fileText(value));
-      return fileList(value);
+      return checkedItems(spec, fileList(value));
     default:
       return valueFromText(spec, fileText(value));
   }
@@ -69,7 +71,7 @@ function fileDuration({ name }: OptionSpec, value: unknown): number {
   return found(ms, 'it must be a duration with a unit, such as 5s, 1h30m or 30d');
 }
 
-/** As in etcd, a null item is empty text. Dropping it could turn a list of allowed names into no restriction. */
+/** As in etcd, a null item is empty text. */
 function fileList(value: unknown): string[] {
   const items = Array.isArray(value) ? value.map((item: unknown) => item ?? '') : undefined;
   if (items?.every((item) => typeof item === 'string') === true) return items;
@@ -123,7 +125,22 @@ function bounded(type: IntegerType, value: bigint): bigint {
 /** Where the default is *, empty text means the same. */
 function listFromText(spec: OptionSpec, text: string): string[] {
   if (text === '') return spec.default === '*' ? ['*'] : [];
-  return text.split(',');
+  const items = text.split(/[,\n]/).map((item) => item.trim());
+  // Docker's --env-file, for one, keeps the quotes around a value.
+  const quoted = items.find((item) => QUOTED.test(item));
+  if (quoted !== undefined) throw new ValueProblem(`the quotes in ${quoted} are part of the value: remove them`);
+  return checkedItems(spec, items);
+}
+
+/** Drops empty items, unless there are no others: an empty list of allowed names would be no restriction. */
+function checkedItems({ words }: OptionSpec, items: string[]): string[] {
+  const joined = words === true ? items.find((item) => /[\s,;]/.test(item)) : undefined;
+  if (joined !== undefined) {
+    const advice = 'separate the items with commas, or in a YAML list give each its own entry';
+    throw new ValueProblem(`${JSON.stringify(joined)} holds a space or a separator: ${advice}`);
+  }
+  const filled = items.filter((item) => item !== '');
+  return filled.length > 0 ? filled : items;
 }
 
 function origins(text: string): string[] {

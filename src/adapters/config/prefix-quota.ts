@@ -12,6 +12,7 @@ const MULTIPLIERS: ReadonlyMap<string, number> = new Map([
   ]),
 ]);
 const PREFIX_QUOTA = /^(.+)=(?:(\d+) ?keys?|(\d+(?:\.\d+)?) ?(?:([kmgt]i?)b?|b))$/is;
+const INNER_LIMIT = /=[\d.]+ ?(?:keys?|[kmgt]i?b?|b)[\s,;]/i;
 
 /** `quotaBytes` is the store's quota. Throws ConfigError. */
 export function readQuotaSettings(values: OptionValues, quotaBytes: number): QuotaSettings {
@@ -23,7 +24,7 @@ export function readQuotaSettings(values: OptionValues, quotaBytes: number): Quo
 
 /** Throws ConfigError. */
 export function readKubernetesPrefixes(values: OptionValues): string[] {
-  const prefixes = values.get('kubernetes-prefix').map((prefix) => prefix.trim());
+  const prefixes = [...values.get('kubernetes-prefix')];
   if (prefixes.length > 0 && !prefixes.includes('')) return prefixes;
   throw invalidValue(
     'flag --kubernetes-prefix',
@@ -33,11 +34,16 @@ export function readKubernetesPrefixes(values: OptionValues): string[] {
 }
 
 function prefixLimit(given: string): PrefixLimit {
-  // A space after a comma would otherwise give a prefix that matches no key.
   const text = given.trim();
   const [, prefix, keys, amount, multiplier = ''] = PREFIX_QUOTA.exec(text) ?? [];
   if (prefix === undefined) {
     const problem = 'it must be a prefix and a limit with its unit, as /registry/events/=1GiB or /jobs/=50000keys';
+    throw invalidValue('flag --prefix-quota', given, problem);
+  }
+  // Either mistake would give a prefix that matches no key, and so no quota.
+  if (/\s$/.test(prefix)) throw invalidValue('flag --prefix-quota', given, 'remove the space before the =');
+  if (INNER_LIMIT.test(prefix)) {
+    const problem = 'it holds several quotas: separate them with commas, or in a YAML list give each its own entry';
     throw invalidValue('flag --prefix-quota', given, problem);
   }
   const common = { prefix, source: `--prefix-quota ${text.slice(prefix.length + 1)}` };

@@ -40,6 +40,7 @@ export const CLUSTERING_OPTIONS = [
   {
     name: 'discovery-endpoints',
     type: 'list',
+    words: true,
     default: '',
     support: 'supported',
     fileKey: 'discovery-config/client/endpoints',

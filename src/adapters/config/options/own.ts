@@ -41,6 +41,7 @@ export const OWN_OPTIONS = [
   {
     name: 'kubernetes-prefix',
     type: 'list',
+    words: true,
     default: '/registry',
     support: 'supported',
     repeatable: true,

@@ -52,6 +52,7 @@ export const SECURITY_OPTIONS = [
   {
     name: 'client-cert-allowed-hostname',
     type: 'list',
+    words: true,
     default: '',
     support: 'supported',
     fileKey: 'client-transport-security/allowed-hostname',
@@ -132,6 +133,7 @@ export const SECURITY_OPTIONS = [
   {
     name: 'peer-cert-allowed-hostname',
     type: 'list',
+    words: true,
     default: '',
     support: 'supported',
     fileKey: 'peer-transport-security/allowed-hostname',
@@ -201,6 +203,7 @@ export const SECURITY_OPTIONS = [
   {
     name: 'host-whitelist',
     type: 'list',
+    words: true,
     default: '*',
     support: 'supported',
     fileText: true,

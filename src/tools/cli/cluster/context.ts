@@ -125,7 +125,9 @@ export function listOf(args: Args, name: string): string[] {
   return [args[name] ?? []]
     .flat()
     .map(String)
-    .flatMap((each) => each.split(',').filter(Boolean));
+    .flatMap((each) => each.split(','))
+    .map((item) => item.trim())
+    .filter(Boolean);
 }
 
 export function givenMachine(args: Args): MachineChoice {

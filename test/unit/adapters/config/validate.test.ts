@@ -166,7 +166,7 @@ describe('discovery', () => {
   test.each([
     ['--discovery-endpoints=a:1', 'both --discovery-token and --discovery-endpoints must be set'],
     ['--discovery-token=t', 'both --discovery-token and --discovery-endpoints must be set'],
-    ['--discovery-token=t --discovery-endpoints=a:1,,b:1', '--discovery-endpoints must not contain empty endpoints'],
+    ['--discovery-token=t --discovery-endpoints=,', '--discovery-endpoints must not contain empty endpoints'],
     ['--discovery-fallback=proxy', `v2 proxy is deprecated, and --discovery-fallback can't be configured as "proxy"`],
     [
       '--discovery-token=t --discovery-endpoints=a:1 --discovery-srv=x',
@@ -242,7 +242,7 @@ describe('log options', () => {
     ['--log-outputs=', 'invalid value "" for flag --log-outputs'],
     ['--log-outputs=http://x/y', 'invalid value "http://x/y" for flag --log-outputs'],
     ['--log-outputs=systemd/journal,stderr', 'systemd/journal must stand alone'],
-    ['--log-outputs=stderr,', 'invalid value "stderr," for flag --log-outputs'],
+    ['--log-outputs=,', 'invalid value "," for flag --log-outputs'],
     ['--log-outputs=default,stderr', 'invalid value "default,stderr" for flag --log-outputs: default must stand alone'],
   ])('%s fails', (flags, line) => expect(failure(flags).line).toContain(line));
 });
