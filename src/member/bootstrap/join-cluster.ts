@@ -175,8 +175,15 @@ async function findCluster(
     if (outcome.status === 'rejected') return [messageOf(outcome.reason)];
     return outcome.value.members.length === 0 ? [`${urls[at]} has not heard of any member yet`] : [];
   });
-  // A mismatch is final only if every peer has sent its list, because a missing list may be the newest.
-  if (missing.length === 0 && !mayResolveLater) throw new Error(mismatch);
+  // A missing list may be the newest, but only a member of the cluster can have it. Installers such as Kubespray also
+  // name members that they add later, and count on this start to fail quickly.
+  const own = initialCluster.members.find((member) => member.name === name)?.peerURLs ?? [];
+  const heard = urls.filter((_, at) => outcomes[at]?.status === 'fulfilled' && outcomes[at].value.members.length > 0);
+  const haveAllResponded = responses
+    .flatMap(({ members }) => members)
+    .every(({ peerURLs }) => peerURLs.some((url) => heard.includes(url) || own.includes(url)));
+  if (mismatch !== undefined && (missing.length === 0 || haveAllResponded) && !mayResolveLater)
+    throw new Error(mismatch);
   throw new TransientJoinError((mismatch === undefined ? missing : [mismatch, ...missing]).join('; '));
 }
 

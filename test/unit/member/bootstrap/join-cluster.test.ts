@@ -82,12 +82,14 @@ test.each(TRANSIENT)('the member gives up after a minute if %s', async (_, fault
 
 test.each<[string, Partial<PeerCalls>]>([
   ['error validating peerURLs', { members: () => listing(B, C) }],
+  ['error validating peerURLs', { members: onlyB(B) }],
+  ['error validating peerURLs', { members: onlyB(A, B) }],
   ['too many learner members', { members: () => listing(A, B, { ...C, isLearner: true }) }],
   [
     'incompatible with current running cluster',
     { versions: () => Promise.resolve({ server: '3.9.0', cluster: '3.9.0', storage: undefined }) },
   ],
-])('"%s" is reported at once if all peers agree', async (text, fault) => {
+])('"%s" is reported at once if all members of the cluster agree', async (text, fault) => {
   const { outcome, elapsedMs } = await join(fault, Infinity);
   expect([outcome.slice(0, text.length), elapsedMs]).toEqual([text, 0]);
 });
