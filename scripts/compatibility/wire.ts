@@ -20,6 +20,7 @@ export const OVER_HTTP = `The JSON gateway, the health checks and the peer paths
 - With authentication on, etcd rejects gateway requests whose client certificate has a common name. quorate serves them: it ignores the
   common name and authenticates by token.
 - Without TLS, etcd rejects non-gRPC requests over HTTP/2 with 415. quorate serves all paths over HTTP/2.
+- A failed stream's last line also has \`http_code\`.
 - quorate closes WebSockets with a reason, and also serves unary calls over them. It rejects origins that \`--cors\` does not list.
 `;
 

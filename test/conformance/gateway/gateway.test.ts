@@ -288,7 +288,7 @@ let isSpaced = true;
 
 /**
  * Replaces IDs, terms and remaining TTLs with placeholders, because they vary between runs. `leader_id` is removed,
- * because etcd 3.7 does not send it.
+ * because etcd 3.7 does not send it. So is `http_code`, which only some builds of etcd send.
  */
 function ids({ clusterId, memberId }: Target, text: string): string {
   const spaced = isSpaced ? text : text.replaceAll(/, (?=["{[])/g, ',').replaceAll('\u00a0', ' ');
@@ -296,6 +296,7 @@ function ids({ clusterId, memberId }: Target, text: string): string {
     .replaceAll(String(clusterId), 'CLUSTER')
     .replaceAll(String(memberId), 'MEMBER')
     .replaceAll(/, ?"leader_id":"MEMBER"/g, '')
+    .replaceAll(/"http_code":\d+,/g, '')
     .replaceAll(/"raft_term":"\d+"/g, '"raft_term":"TERM"')
     .replaceAll(/"TTL":"(?:5\d|60)"/g, '"TTL":"60"');
 }

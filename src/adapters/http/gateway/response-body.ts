@@ -5,7 +5,7 @@ import type { ResponseMessage } from './ports.ts';
 import { PrintSlices } from './print-slices.ts';
 import { ResponsePrinter } from './response-printer.ts';
 import type { MessageSchema } from './schema.ts';
-import { StatusError, type Status } from './status.ts';
+import { httpStatusOf, StatusError, type Status } from './status.ts';
 
 /** Messages up to this size are printed at once. */
 const SHORT_BYTES_MAX = 48 * 1024;
@@ -51,8 +51,9 @@ export async function* streamBody(
   }
 }
 
+/** etcd has dropped `http_code`, without which lua-resty-etcd aborts and leaves its watch open. */
 export function errorLine({ code, message }: Status): string {
-  return `{"error":{"code":${code},"message":${goJson(message)}}}\n`;
+  return `{"error":{"code":${code},"http_code":${httpStatusOf(code)},"message":${goJson(message)}}}\n`;
 }
 
 async function* longBody(schema: MessageSchema, call: GatewayCall, first: ResponseMessage): AsyncGenerator<string> {
