@@ -3,7 +3,8 @@ import { connect, createSecureContext, DEFAULT_CIPHERS, type ConnectionOptions, 
 import { credentials, type ChannelCredentials } from '@grpc/grpc-js';
 import { allowingWeakKeys } from '#core/base/tls-ciphers.ts';
 import { expectingHost } from '../x509/host-match.ts';
-import { pemCertificates, TrustStore } from '../x509/trust-store.ts';
+import { pemCertificates, tlsPair } from '../x509/pem.ts';
+import { TrustStore } from '../x509/trust-store.ts';
 import { verifyServer } from '../x509/verify-socket.ts';
 
 export interface ClientFiles {
@@ -27,7 +28,7 @@ export function clientTrust({ roots }: ClientFiles): TrustStore | undefined {
 /** Only clientTrust() gets the `roots`, because OpenSSL would add them to the chain that it presents. */
 export function clientContext({ roots, key, cert }: ClientFiles): SecureContext {
   const trusted = roots === null ? {} : { ca: [] };
-  const own = { ...(key !== null && { key }), ...(cert !== null && { cert }) };
+  const own = cert === null || key === null ? {} : tlsPair(cert, key);
   return createSecureContext({ ...trusted, ...own, ciphers: allowingWeakKeys(DEFAULT_CIPHERS) });
 }
 

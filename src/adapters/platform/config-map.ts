@@ -5,6 +5,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { pemCertificates } from '../x509/pem.ts';
 
 const SERVICE_ACCOUNT_DIR = '/var/run/secrets/kubernetes.io/serviceaccount';
 const TIMEOUT_MS = 10_000;
@@ -45,7 +46,7 @@ export class ConfigMap {
       method,
       path: `/api/v1/namespaces/${encodeURIComponent(this.namespace)}/configmaps/${encodeURIComponent(this.name)}`,
       // The kubelet rotates both files.
-      ca: this.#accountFile('ca.crt'),
+      ca: pemCertificates(this.#accountFile('ca.crt')),
       headers: {
         authorization: `Bearer ${this.#accountFile('token')}`,
         'content-type': 'application/merge-patch+json',

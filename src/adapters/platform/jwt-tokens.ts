@@ -2,12 +2,14 @@
  * JSON Web Tokens in etcd's format, with the claims `username`, `revision` and `exp`. They do not go through the Raft
  * log.
  */
-import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
+import { createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
 import { jwtVerify, SignJWT } from 'jose';
 import type { AuthInfo } from '#core/auth/auth-info.ts';
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import type { Identity, TokenProvider } from '#server/callers/token-provider.ts';
 import { RecencyMap } from '#core/base/recency-map.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import { readPrivateKey, readPublicKey } from '../x509/pem.ts';
 
 /** The algorithms by their names in the standard, which are etcd's too. */
 export const JWT_METHODS = [
@@ -99,9 +101,8 @@ function keysOf({ method, publicKey, privateKey }: JwtOptions): { sign: KeyObjec
     const secret = createSecretKey(privateKey);
     return { sign: secret, verify: secret };
   }
-  const sign =
-    privateKey === undefined ? undefined : parse('priv-key', () => createPrivateKey(Buffer.from(privateKey)));
-  const given = publicKey === undefined ? undefined : parse('pub-key', () => createPublicKey(Buffer.from(publicKey)));
+  const sign = privateKey === undefined ? undefined : parse('priv-key', () => readPrivateKey(privateKey));
+  const given = publicKey === undefined ? undefined : parse('pub-key', () => readPublicKey(publicKey));
   const verify = given ?? (sign === undefined ? undefined : createPublicKey(sign));
   if (verify === undefined) throw new Error('pub-key and priv-key are missing');
   checkKind(method, verify);
@@ -115,7 +116,7 @@ function parse(name: string, read: () => KeyObject): KeyObject {
   try {
     return read();
   } catch (error) {
-    throw new Error(`${name} is no key in PEM format`, { cause: error });
+    throw new Error(`${name}: ${messageOf(error)}`, { cause: error });
   }
 }
 

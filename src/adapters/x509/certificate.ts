@@ -1,5 +1,5 @@
 /** The fields of a certificate that chain verification needs and Node does not expose. OIDs are DER in hex. */
-import { X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import { DerError, DerReader, Tag } from './der-reader.ts';
 import {
   type GeneralName,
@@ -67,12 +67,6 @@ export interface Certificate extends Extensions, KeyFacts {
   readonly subject: string;
   readonly publicKey: string;
   readonly isSignedSafely: boolean;
-}
-
-/** Never pass DER to X509Certificate. It searches its input for PEM first, and so may return a quoted certificate. */
-export function certificateFromDer(der: Buffer): X509Certificate {
-  const lines = der.toString('base64').replaceAll(/.{1,64}/g, '$&\n');
-  return new X509Certificate(`-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`);
 }
 
 /** Throws DerError. */

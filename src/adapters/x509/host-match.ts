@@ -4,7 +4,7 @@ import { isIP } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { plainAddress, withoutZone } from '#core/base/ip-address.ts';
 import { hostMismatch, namesOf, shortAddress } from './certificate-names.ts';
-import { certificateFromDer } from './certificate.ts';
+import { certificateFromDer } from './pem.ts';
 import { CertificateRefusal } from './verify-socket.ts';
 
 const LABEL = /^\w[\w-]*$/;

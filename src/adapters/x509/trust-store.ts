@@ -8,13 +8,12 @@
 import type { X509Certificate } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '#core/base/thrown.ts';
-import { type Certificate, certificateFromDer, readCertificate } from './certificate.ts';
+import { type Certificate, readCertificate } from './certificate.ts';
 import { DerReader, Tag } from './der-reader.ts';
 import { allowsName } from './name-constraints.ts';
+import { certificateFromDer, pemBlocks } from './pem.ts';
 import { hasValidPolicies } from './policies.ts';
 
-/** Does not match a block that is commented out. */
-const PEM_CERTIFICATE = /-----BEGIN (?<!#.*)(?:TRUSTED )?CERTIFICATE-----[^-]*-----END (?:TRUSTED )?CERTIFICATE-----/g;
 const USAGES = { server: '2b06010505070301', client: '2b06010505070302' } as const;
 const ANY_USAGE = '551d2500';
 /** Bounds the signature checks that one handshake can cause. */
@@ -26,10 +25,6 @@ const REJECTED_USAGES_TAG = 0xa0;
 export type Usage = keyof typeof USAGES;
 /** The leaf, and then each certificate's issuer. */
 type Path = readonly Certificate[];
-
-export function pemCertificates(content: Buffer | undefined): string[] {
-  return content?.toString('latin1').match(PEM_CERTIFICATE) ?? [];
-}
 
 interface TrustedCertificate extends Certificate {
   /** The trust settings of OpenSSL's TRUSTED CERTIFICATE format. Without any, every usage is trusted. */
@@ -48,7 +43,7 @@ export class TrustStore {
 
   /** Each certificate is a trust anchor, even if it is not self-signed. */
   constructor(pems: readonly string[]) {
-    this.#anchors = pems.map((pem) => ({ der: Buffer.from(pem.replaceAll(/-----[A-Z ]+-----/g, ''), 'base64') }));
+    this.#anchors = pems.flatMap(pemBlocks).map(({ der }) => ({ der }));
   }
 
   /** `presented`: the leaf, and then possible intermediate CAs in any order. Returns undefined if the leaf is valid. */

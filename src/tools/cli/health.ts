@@ -16,6 +16,7 @@ import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { UrlAddress } from '#adapters/config/url-address.ts';
 import { findOption } from '#adapters/config/options.ts';
 import { argumentsIn } from '#adapters/platform/process-name.ts';
+import { tlsPair } from '#adapters/x509/pem.ts';
 
 const PATH = '/readyz';
 const TIMEOUT_MS = 4000;
@@ -128,8 +129,7 @@ function sendProbe({ url, host, socketPath, certFile, keyFile }: Probe): Promise
       ciphers: allowingWeakKeys(DEFAULT_CIPHERS),
       ...(host !== undefined && { hostname: host }),
       ...(socketPath !== undefined && { socketPath }),
-      ...(certFile !== undefined && { cert: readFileSync(certFile.path) }),
-      ...(keyFile !== undefined && { key: readFileSync(keyFile.path) }),
+      ...(certFile && keyFile && tlsPair(readFileSync(certFile.path), readFileSync(keyFile.path))),
     };
     const request = (url.startsWith('https:') ? requestHttps : requestHttp)(url, options, (response) => {
       let text = '';

@@ -1,9 +1,11 @@
 /** A CA that issues and renews certificates. Keys and certificates go in and out as PEM. */
-import { createPrivateKey, createPublicKey, generateKeyPairSync, randomBytes, webcrypto } from 'node:crypto';
-import { X509Certificate, type KeyObject } from 'node:crypto';
+import { createPublicKey, generateKeyPairSync, randomBytes, webcrypto } from 'node:crypto';
+import type { KeyObject, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { DAY_MS, HOUR_MS } from '#core/base/human-duration.ts';
+import { messageOf } from '#core/base/thrown.ts';
 import { x509 } from '#adapters/platform/tls/x509.ts';
+import { certificateFromDer, pemBlocks, privateKeyText, readPrivateKey } from '#adapters/x509/pem.ts';
 
 export const YEAR_MS: number = 365 * DAY_MS;
 const CA_VALIDITY_MS = 10 * YEAR_MS;
@@ -21,12 +23,11 @@ export interface Subject {
 
 export function newKey(): string {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+  return privateKeyText(privateKey);
 }
 
 export function certificatesIn(pem: string): X509Certificate[] {
-  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
-  return blocks.map((block) => new X509Certificate(block));
+  return pemBlocks(pem).flatMap(({ label, der }) => (label === 'CERTIFICATE' ? certificateFromDer(der) : []));
 }
 
 /** A CA's file may also hold its key, which must not go where the certificates go. */
@@ -134,9 +135,9 @@ export function isSameKey(a: string, b: string): boolean {
 
 function privateKeyOf(pem: string): KeyObject {
   try {
-    return createPrivateKey(pem);
+    return readPrivateKey(pem);
   } catch (error) {
-    throw new Error('a key file holds no private key in PEM, or one that needs a passphrase', { cause: error });
+    throw new Error(`cannot use a key file: ${messageOf(error)}`, { cause: error });
   }
 }
 

@@ -9,6 +9,7 @@ import { statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { DAY_MS } from '#core/base/human-duration.ts';
 import { messageOf } from '#core/base/thrown.ts';
+import { privateKeyText, readPrivateKey } from '#adapters/x509/pem.ts';
 import { Authority, certificatesIn, isSameKey, newKey } from './authority.ts';
 import { listCertificates, readCa, renewalSteps } from './certs.ts';
 import { requireInstalled } from './config-file.ts';
@@ -23,8 +24,7 @@ export type Phase = (typeof PHASES)[number];
 /** `pem` holds the new CA's certificate and key. */
 export async function rotateCa(context: Context, phase: Phase, pem: string): Promise<void> {
   const { layout } = context.host;
-  const key = /-----BEGIN ([A-Z ]*PRIVATE KEY)-----[^-]+-----END \1-----/.exec(pem)?.[0];
-  if (key === undefined) throw new Error('the file must hold a CA and its key: create it with `quorate certs new-ca`');
+  const key = keyIn(pem);
   const next = new Authority(pem, key);
   const newCa = next.certificate.toString();
   const trusted = certificatesIn(readCa(layout));
@@ -38,7 +38,7 @@ export async function rotateCa(context: Context, phase: Phase, pem: string): Pro
   const installKey = (): void => {
     if (oldKey !== undefined && isSameKey(oldKey, key)) return;
     if (oldKey !== undefined) writeFile(asidePath(layout.caKey), oldKey, SECRET);
-    writeFile(layout.caKey, `${key}\n`, SECRET);
+    writeFile(layout.caKey, key, SECRET);
   };
   // An expired CA leaves no working connection to protect, and none to check with. The new CA signs only after a check.
   const [peer] = certificatesIn(readText(pairOf(layout, 'peer').cert) ?? '');
@@ -60,6 +60,15 @@ export async function rotateCa(context: Context, phase: Phase, pem: string): Pro
     ],
   };
   await runSteps(context, `Rotating to the CA ${next.certificate.subject}: phase ${phase}.`, steps[phase]());
+}
+
+function keyIn(pem: string): string {
+  try {
+    return privateKeyText(readPrivateKey(pem));
+  } catch (error) {
+    const advice = 'the file must hold a CA and its key: create it with `quorate certs new-ca`';
+    throw new Error(`${advice} (${messageOf(error)})`, { cause: error });
+  }
 }
 
 /** This machine knows only the clients whose certificates it has issued. */

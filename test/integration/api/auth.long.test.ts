@@ -248,7 +248,9 @@ describe('JSON web tokens', () => {
   test('with an invalid public key make the server fail at startup with a clear error', async () => {
     writeFileSync(join(dir, 'none.pub'), 'none');
     const flag = `--auth-token=jwt,pub-key=${dir}/none.pub,sign-method=RS256`;
-    await expect(startQuorate({ flags: [flag] })).rejects.toThrow('--auth-token: pub-key is no key in PEM format');
+    await expect(startQuorate({ flags: [flag] })).rejects.toThrow(
+      '--auth-token: pub-key: it holds no public key in PEM',
+    );
   });
 });
 

@@ -6,6 +6,7 @@ import { defaultProvider } from '@aws-sdk/credential-provider-node';
 import { SlicedSha256 } from './hash.ts';
 import { ForwardingAgent, TunnellingAgent } from './proxy-agents.ts';
 import type { S3Settings } from './settings.ts';
+import { pemCertificates } from '../../x509/pem.ts';
 
 /** Maximum attempts per request. */
 export const ATTEMPTS = 3;
@@ -17,7 +18,7 @@ const REREAD_MS = 6 * 60_000;
 
 export async function openClient({ region, endpoint, isPathStyle, caFile }: S3Settings): Promise<S3Client> {
   ensureHome();
-  const ca = caFile === undefined ? undefined : await readFile(caFile);
+  const ca = caFile === undefined ? undefined : Buffer.from(pemCertificates(await readFile(caFile)).join(''));
   const agentOptions = { environment: process.env, ca, tunnelTimeoutMs: TUNNEL_MS };
   return new S3Client({
     ...(region !== undefined && { region }),

@@ -1,18 +1,20 @@
 /**
  * Loads certificates, keys and CAs for Node's TLS. Each file is checked separately, so that an error names the file.
  */
-import { X509Certificate, createPrivateKey } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import tls, { type SecureContextOptions } from 'node:tls';
+import { must } from '#core/base/assert.ts';
 import { allowingWeakKeys } from '#core/base/tls-ciphers.ts';
 import type { KeyPairFiles, NamedFile, TlsSettings } from '#core/ports/tls-settings.ts';
 import { FileBacked, FileProblem, type FileSource } from './file-backed.ts';
 import { parseRevocationLists } from './revocation-list.ts';
-import { pemCertificates, TrustStore } from '../../x509/trust-store.ts';
+import { privateKeyText, readCertificates, readPrivateKey } from '../../x509/pem.ts';
+import { TrustStore } from '../../x509/trust-store.ts';
 
 /** Used by both listeners and dialers. */
 export type TlsCredentials = Omit<SecureContextOptions, 'ca'> & {
-  readonly cert: Buffer | undefined;
-  readonly key: Buffer | undefined;
+  readonly cert: string | undefined;
+  readonly key: string | undefined;
   /** CA certificates in PEM. undefined: Node's bundled CAs. */
   readonly ca: string[] | undefined;
   /** The same CAs. */
@@ -27,6 +29,7 @@ export interface CredentialEvents {
 }
 
 const FASTEST = 'TLS_AES_128_GCM_SHA256';
+const NO_PAIR = { cert: undefined, key: undefined };
 
 /** With `pair` undefined, no certificate is presented. Throws FileProblem. */
 export function fileBackedCredentials(
@@ -77,17 +80,17 @@ function credentialSource(
   return {
     files,
     make: (contents) => {
-      const [cert, key] = pair === undefined ? [] : contents;
-      if (pair !== undefined && cert !== undefined && key !== undefined) checkPair(pair, cert, key);
-      const ca = authorities === undefined ? systemCas() : certificatesIn(authorities, contents.at(-1));
-      for (const [at, file] of files.entries()) {
-        if (file === pair?.key) continue;
-        for (const block of pemCertificates(contents[at])) {
-          onCertificate(
-            attempt(file, () => new X509Certificate(block)),
-            file,
-          );
-        }
+      const contentOf = (file: NamedFile): Buffer => must(contents[files.indexOf(file)], 'content of the file');
+      const certificatesIn = (file: NamedFile): [string, ...string[]] =>
+        attempt(file, () => readCertificates(contentOf(file)));
+      const chain = pair && certificatesIn(pair.certificate);
+      const { cert, key } = pair && chain ? checkedPair(pair, chain, contentOf(pair.key)) : NO_PAIR;
+      const ca = authorities === undefined ? systemCas() : certificatesIn(authorities);
+      for (const [file, pems = []] of [
+        [pair?.certificate, chain],
+        [authorities, ca],
+      ] as const) {
+        if (file !== undefined) for (const pem of pems) onCertificate(new X509Certificate(pem), file);
       }
       return { ...protocolOptions(settings), cert, key, ca, trust: new TrustStore(ca ?? tls.getCACertificates()) };
     },
@@ -110,23 +113,19 @@ function preferred(ciphers: string): string {
   return names.includes(FASTEST) ? [FASTEST, ...names.filter((name) => name !== FASTEST)].join(':') : ciphers;
 }
 
-function checkPair(pair: KeyPairFiles, cert: Buffer, key: Buffer): void {
-  const certificate = attempt(pair.certificate, () => new X509Certificate(cert));
-  const privateKey = attempt(pair.key, () => createPrivateKey(key));
-  if (!certificate.checkPrivateKey(privateKey)) {
+function checkedPair(
+  pair: KeyPairFiles,
+  chain: readonly [string, ...string[]],
+  keyFile: Buffer,
+): Pick<TlsCredentials, 'cert' | 'key'> {
+  const privateKey = attempt(pair.key, () => readPrivateKey(keyFile));
+  if (!new X509Certificate(chain[0]).checkPrivateKey(privateKey)) {
     const { flag, path } = pair.certificate;
     throw new FileProblem(pair.key, `it is not the key of the certificate in ${flag}=${path}`);
   }
-  attempt(pair.certificate, () =>
-    tls.createSecureContext({ cert, key, ciphers: allowingWeakKeys(tls.DEFAULT_CIPHERS) }),
-  );
-}
-
-function certificatesIn(file: NamedFile, content: Buffer | undefined): string[] {
-  const blocks = pemCertificates(content);
-  if (blocks.length === 0) throw new FileProblem(file, 'it holds no certificate in PEM');
-  for (const block of blocks) attempt(file, () => new X509Certificate(block));
-  return blocks;
+  const own = { cert: chain.join(''), key: privateKeyText(privateKey) };
+  attempt(pair.certificate, () => tls.createSecureContext({ ...own, ciphers: allowingWeakKeys(tls.DEFAULT_CIPHERS) }));
+  return own;
 }
 
 /** The operating system's CAs. undefined if it has none, in which case Node's bundled CAs apply. */

@@ -5,8 +5,7 @@
  */
 
 import { DerError, DerReader, Tag } from '../../x509/der-reader.ts';
-
-const PEM_BLOCK = /-----BEGIN X509 CRL-----([^-]*)-----END X509 CRL-----/g;
+import { pemBlocks } from '../../x509/pem.ts';
 
 /** Serial numbers as serialKey() writes them. `file`: one list in DER, or any number of them in PEM. */
 export function parseRevocationLists(file: Uint8Array): Set<string> {
@@ -16,9 +15,9 @@ export function parseRevocationLists(file: Uint8Array): Set<string> {
     readList(file, serials);
     return serials;
   }
-  const blocks = [...Buffer.from(file).toString('latin1').matchAll(PEM_BLOCK)];
+  const blocks = pemBlocks(file).filter(({ label }) => label === 'X509 CRL');
   if (blocks.length === 0) throw new DerError('it holds no X509 CRL');
-  for (const [, base64 = ''] of blocks) readList(Buffer.from(base64, 'base64'), serials);
+  for (const { der } of blocks) readList(der, serials);
   return serials;
 }
 

@@ -1,10 +1,11 @@
 /** Self-signed certificates for --auto-tls and --peer-auto-tls. They provide encryption but no authentication. */
-import { X509Certificate, createPrivateKey, webcrypto } from 'node:crypto';
+import { X509Certificate, webcrypto } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { isIP } from 'node:net';
 import { withoutZone } from '#core/base/ip-address.ts';
 import type { KeyPairFiles, SelfSigned } from '#core/ports/tls-settings.ts';
+import { readCertificates, readPrivateKey } from '../../x509/pem.ts';
 
 const YEAR_MS = 365 * 24 * 3600 * 1000;
 const DIR_MODE = 0o700;
@@ -38,8 +39,8 @@ export async function ensureSelfSigned(files: KeyPairFiles, wanted: SelfSigned, 
 /** undefined: the two are not a usable pair. */
 function expiryOf(certificatePem: Buffer, keyPem: Buffer): Date | undefined {
   try {
-    const certificate = new X509Certificate(certificatePem);
-    return certificate.checkPrivateKey(createPrivateKey(keyPem)) ? certificate.validToDate : undefined;
+    const certificate = new X509Certificate(readCertificates(certificatePem)[0]);
+    return certificate.checkPrivateKey(readPrivateKey(keyPem)) ? certificate.validToDate : undefined;
   } catch {
     return undefined;
   }

@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { parseMetrics, type Metrics } from '#core/base/metrics-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { parseGoBool, parseGoDurationMs } from '#adapters/config/go-values.ts';
+import { pemCertificates } from '#adapters/x509/pem.ts';
 import { Missing, type Certificate, type Observed, type Scrape, type VisibleFlags } from '../../doctor/facts.ts';
 import { HttpClient } from '../client/http.ts';
 import type { ConnectionSettings } from '../client/options.ts';
@@ -86,7 +87,7 @@ export async function readCertificates(route: Route, settings: ConnectionSetting
 
 /** Takes PEM or DER. */
 export function certificateOf(bytes: Buffer): Certificate {
-  const { subject, subjectAltName = '', validFrom, validTo } = new X509Certificate(bytes);
+  const { subject, subjectAltName = '', validFrom, validTo } = new X509Certificate(pemCertificates(bytes)[0] ?? bytes);
   return {
     subject: (subject || subjectAltName).replaceAll('\n', ', '),
     validFromMs: Date.parse(validFrom),
