@@ -1,6 +1,6 @@
 /**
  * The dashboard's read-only API client. The page's Content-Security-Policy allows only the paths used here. The auth
- * token is held only in this object, so it is discarded with the page.
+ * token is held only in this object, which serves one session.
  */
 import { fromBase64, toBase64 } from './bytes.ts';
 import type { ClusterFailure, ClusterView, ObjectView } from './cluster-view.ts';
@@ -70,14 +70,18 @@ export interface WatchBatch {
 type Json = Readonly<Record<string, unknown>>;
 
 export class Api {
+  readonly #closer = new AbortController();
+  readonly closed: AbortSignal = this.#closer.signal;
   #token: string | undefined;
 
   get isLoggedIn(): boolean {
     return this.#token !== undefined;
   }
 
-  logOut(): void {
+  /** Discards the token, ends every request and stream, and fails all later ones. */
+  close(): void {
     this.#token = undefined;
+    this.#closer.abort();
   }
 
   async logIn(name: string, password: string): Promise<void> {
@@ -171,7 +175,7 @@ export class Api {
 
   #fetch(path: string, init: RequestInit): Promise<Response> {
     const headers: Record<string, string> = this.#token === undefined ? {} : { Authorization: this.#token };
-    const signal = init.signal ?? AbortSignal.timeout(TIMEOUT_MS);
+    const signal = AbortSignal.any([this.closed, init.signal ?? AbortSignal.timeout(TIMEOUT_MS)]);
     return fetch(path, { ...init, headers, signal, credentials: 'same-origin', cache: 'no-store' });
   }
 }

@@ -27,7 +27,7 @@ export class UsagePage {
   readonly #quotas = new ListCard('Quotas', ['Prefix', 'Used', 'Limit', 'State']);
   readonly #largest = new ListCard('Largest keys', ['Key', 'Size', 'Manager']);
   readonly #busiest = new ListCard('Most updated keys', ['Key', 'Updates', 'Manager']);
-  #history = new History(WINDOW_SECONDS / POLL_SECONDS);
+  readonly #history = new History(WINDOW_SECONDS / POLL_SECONDS);
   #charts: Chart[] = [];
   /** The prefixes that the charts have lines for. */
   #charted = '';
@@ -49,7 +49,7 @@ export class UsagePage {
     const keys = el('div.split', {}, this.#largest.element, this.#busiest.element);
     const parts = [this.#message, this.#summary, this.#grid, this.#tree.element, this.#quotas.element, keys];
     this.element = el('main.usage', {}, form, ...parts);
-    this.clear();
+    this.#show(undefined);
   }
 
   /** Opens the page with the URL parameter `prefix`. */
@@ -79,13 +79,6 @@ export class UsagePage {
       this.#show(undefined);
     }
     this.#nextPollMs = performance.now() + PAUSE_FACTOR * (performance.now() - startMs);
-  }
-
-  /** Forgets everything that the last user has seen. */
-  clear(): void {
-    this.#requests++;
-    this.#history = new History(WINDOW_SECONDS / POLL_SECONDS);
-    this.#show(undefined);
   }
 
   redraw(): void {

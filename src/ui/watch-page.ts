@@ -90,7 +90,11 @@ export class WatchPage {
       const key = unescaped(this.#key.value);
       const isAll = this.#isPrefix.checked || key.length === 0;
       const request = { key, startRevision, ...(isAll && { rangeEnd: prefixEnd(key) }) };
-      for await (const batch of this.#api.watch(request, running.signal)) await this.#take(batch);
+      for await (const batch of this.#api.watch(request, running.signal)) {
+        // An aborted stream still yields the lines that it has read.
+        if (running.signal.aborted) break;
+        await this.#take(batch);
+      }
     } catch (error) {
       if (!running.signal.aborted) {
         setText(this.#message, explain(error));
@@ -98,6 +102,8 @@ export class WatchPage {
       }
     }
     clearInterval(timer);
+    // The page now belongs to a later watch.
+    if (this.#running !== running) return;
     this.#running = undefined;
     this.#flush();
     setText(this.#toggle, 'Start');
@@ -109,6 +115,7 @@ export class WatchPage {
     setText(this.#toggle, 'Stop');
     setText(this.#status, 'Starting …');
     this.#rows.replaceChildren();
+    this.#pending = [];
     this.#seen = 0;
     this.#seenBefore = 0;
     this.#perSecond = 0;

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Locator, Page, Request, Route } from 'playwright-core';
 import { credentials } from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
@@ -446,12 +446,79 @@ describe.skipIf(lacks(BROWSER))('the dashboard of two members with TLS, client c
     ignoreErrors(page, unauthorized);
   });
 
+  async function logIn(page: Page, user: string): Promise<void> {
+    await page.getByLabel('User').fill(user);
+    await page.getByLabel('Password').fill(`${user}pw`);
+    await page.getByRole('button', { name: 'Log in' }).click();
+    await expectText(page.locator('.user'), user);
+  }
+
+  /** Records the page's streams that are open, and returns a function that counts them. */
+  function countWatches(page: Page): () => number {
+    const streams = new Set<Request>();
+    page.on('request', (request) => request.url().endsWith('/v3/watch') && streams.add(request));
+    page.on('requestfailed', (request) => streams.delete(request));
+    page.on('requestfinished', (request) => streams.delete(request));
+    return () => streams.size;
+  }
+
+  test("shows the next user nothing of root's session, not even a stream or a late response", async () => {
+    const page = await open(url, certificate);
+    const watches = countWatches(page);
+    const goTo = (hash: string): Promise<unknown> => page.evaluate(`location.hash = '${hash}'`);
+    const everything = (): Promise<string> =>
+      page.evaluate(
+        `[location.href, document.body.outerHTML, ...[...document.querySelectorAll('input')].map((input) => input.value)].join()`,
+      );
+    await logIn(page, 'root');
+    await goTo('#/usage?prefix=/secret/');
+    await expectText(rows(page, 'Prefixes').first(), '/secret/');
+    await goTo('#/keys?prefix=/secret/');
+    await page.getByRole('button', { name: '/secret/a' }).click();
+    await expectText(page.locator('pre'), 'for nobody');
+
+    // This listing arrives after the logout.
+    const held = Promise.withResolvers<Route>();
+    await page.route('**/v3/kv/range', held.resolve, { times: 1 });
+    await page.getByRole('button', { name: 'Show', exact: true }).click();
+    const late = await held.promise;
+
+    await goTo('#/watch?key=/secret/b');
+    await expectText(page.getByRole('region', { name: 'Events' }).getByRole('status'), 'Watching');
+    await goTo('#/watch?key=/secret/a');
+    await expect
+      .poll(async () => {
+        await client.put({ key: '/secret/a', value: 'for nobody' }, root.options);
+        return rows(page, 'Events').count();
+      }, SOON)
+      .toBeGreaterThan(0);
+    expect(await page.getByRole('button', { name: 'Stop' }).count()).toBe(1);
+    expect(watches()).toBe(1);
+
+    await page.getByRole('button', { name: 'Log out' }).click();
+    await page.getByLabel('Password').waitFor();
+    await expect.poll(watches, SOON).toBe(0);
+    expect(await everything()).not.toMatch(/secret|for nobody/);
+    await logIn(page, 'ann');
+    const kvs = [{ key: btoa('/secret/late'), version: '1' }];
+    await late.fulfill({ json: { header: { revision: '3' }, kvs, count: '1' } });
+    await client.put({ key: '/secret/a', value: 'for nobody' }, root.options);
+    for (const [hash, main] of [
+      ['#/watch', 'watch'],
+      ['#/keys?rev=invalid', 'keys'],
+      ['#/usage', 'usage'],
+    ] as const) {
+      await goTo(hash);
+      await page.locator(`main.${main}`).waitFor();
+      expect(await everything(), hash).not.toMatch(/secret|for nobody/);
+    }
+    ignoreErrors(page, unauthorized);
+  });
+
   test('returns to the login page when the token is no longer valid', async () => {
     await root.addUser('bob', 'bobpw');
     const page = await open(url, certificate);
-    await page.getByLabel('User').fill('bob');
-    await page.getByLabel('Password').fill('bobpw');
-    await page.getByRole('button', { name: 'Log in' }).click();
+    await logIn(page, 'bob');
     await expect.poll(() => rows(page, 'Members').count(), SOON).toBe(2);
     await root.call('UserDelete', { name: 'bob' });
     await page.getByLabel('Password').waitFor();
