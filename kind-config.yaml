@@ -1,5 +1,5 @@
-# A Kind cluster whose API server keeps its objects in quorate. scripts/kind-up starts quorate as a container beside it, and
-# then this; by hand, with a quorate that is reachable by that name in Docker's network `kind`:
+# A Kind cluster whose API server keeps its objects in quorate. It has no TLS, so every pod can read and write them.
+# `scripts/kind-up --no-tls` uses it. By hand, with a quorate that is reachable by that name in Docker's network `kind`:
 #
 #   kind create cluster --config kind-config.yaml
 #

@@ -1,4 +1,4 @@
-# kind-config.yaml with mutual TLS between the API server and quorate. `scripts/kind-up --tls` generates the certificates in
+# kind-config.yaml with mutual TLS between the API server and quorate. `scripts/kind-up` generates the certificates in
 # .cache/kind/quorate/api-server. Host paths are relative to the directory in which kind runs.
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4

@@ -19,15 +19,20 @@ export function wasInterrupted(plan: KindPlan): boolean {
   return existsSync(creationMarker(plan)) && !hasContext(plan);
 }
 
+/** Undefined if there is no cluster on quorate with this name. */
+export function existingUsesTls(name: string): boolean | undefined {
+  return endpointsOf(name)[0]?.startsWith('https:');
+}
+
 /** How the existing cluster differs from the wanted one, as a clause; undefined if kind-up can resume it. */
 export function findMismatch(wanted: Wanted, config: string): string | undefined {
   const { plan, nodeImage, template } = wanted;
   const node = `${plan.name}-control-plane`;
-  const endpoints = endpointsOf(node, plan);
+  const endpoints = endpointsOf(plan.name);
   if (endpoints.length === 0) return 'its API server is not configured for quorate';
   const tls = endpoints.some((endpoint) => endpoint.startsWith('https:'));
   if (endpoints.length !== plan.size || tls !== plan.tls) {
-    return `it was created with --members ${endpoints.length}${tls ? ' --tls' : ', without --tls'}`;
+    return `it was created with --members ${endpoints.length}${tls ? ' --tls' : ' --no-tls'}`;
   }
   const image = containerConfig(node)?.Image;
   if (nodeImage !== undefined && image !== nodeImage) return `it was created with --node-image ${image}`;
@@ -51,8 +56,8 @@ function memberMismatch({ plan, builds }: Wanted, member: string): string | unde
 }
 
 /** The members' URLs in the node's kubeadm configuration. `docker cp` also reads from a stopped container. */
-function endpointsOf(node: string, { name }: KindPlan): string[] {
-  const { stdout } = spawnSync('docker', ['cp', `${node}:/kind/kubeadm.conf`, '-'], { encoding: 'utf8' });
+function endpointsOf(name: string): string[] {
+  const { stdout } = spawnSync('docker', ['cp', `${name}-control-plane:/kind/kubeadm.conf`, '-'], { encoding: 'utf8' });
   return (stdout.match(/https?:\/\/\S+-etcd-\d+:\d+/g) ?? []).filter((url) => url.includes(`//${name}-etcd-`));
 }
 

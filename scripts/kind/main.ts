@@ -8,7 +8,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { CommandFailed, repo, run, show, succeeds } from './commands.ts';
-import { creationMarker, findMismatch, hasContext, wasInterrupted } from './existing-cluster.ts';
+import { creationMarker, existingUsesTls, findMismatch, hasContext, wasInterrupted } from './existing-cluster.ts';
 import { ensurePki } from './pki.ts';
 import { configFile, kindConfig, type KindPlan, memberNames, runArguments, templateFile, type Wanted } from './plan.ts';
 
@@ -17,10 +17,11 @@ const USAGE = `usage: scripts/kind-up [options] [-- <flag of quorate>...]
 
   --name <name>         of the Kind cluster (quorate)
   --members <1, 3, 5>   how many quorate (1)
-  --tls                 the API server and quorate show certificates to each other
+  --no-tls              no mutual TLS, so every pod can read and write the store
   --image <image>       a quorate image that is there; otherwise it is built
   --node-image <image>  handed to kind create cluster --image
-  --config <file>       a Kind configuration to use instead of kind-config.yaml
+  --config <file>       a Kind configuration to use instead of deploy/kind/mutual-tls.yaml,
+                        or of kind-config.yaml with --no-tls
 `;
 const NEEDED = [
   { command: 'docker', from: 'https://docs.docker.com/engine/install' },
@@ -198,10 +199,11 @@ function parsePlan(args: string[]): Wanted {
   const end = args.includes('--') ? args.indexOf('--') : args.length;
   const { values } = parseArgs({
     args: args.slice(0, end),
+    allowNegative: true,
     options: {
       name: { type: 'string', default: 'quorate' },
       members: { type: 'string', default: '1' },
-      tls: { type: 'boolean', default: false },
+      tls: { type: 'boolean' },
       image: { type: 'string' },
       'node-image': { type: 'string' },
       config: { type: 'string' },
@@ -212,7 +214,7 @@ function parsePlan(args: string[]): Wanted {
   const plan = {
     name: values.name,
     size: Number(values.members),
-    tls: values.tls,
+    tls: values.tls ?? existingUsesTls(values.name) ?? true,
     dir: join(repo, '.cache/kind', values.name),
     // The same variable that kind reads.
     network: process.env['KIND_EXPERIMENTAL_DOCKER_NETWORK'] ?? 'kind',

@@ -91,11 +91,22 @@ const TLS_FLAGS = [
   `--peer-trusted-ca-file=${PKI}/ca.crt`,
 ];
 
+/** For `docker exec MEMBER quorate doctor`. Of a member's certificates, only the peer's is also for a client. */
+const TLS_CLIENT_ENV = [
+  `ETCDCTL_ENDPOINTS=https://127.0.0.1:${CLIENT_PORT}`,
+  `ETCDCTL_CACERT=${PKI}/ca.crt`,
+  `ETCDCTL_CERT=${PKI}/peer.crt`,
+  `ETCDCTL_KEY=${PKI}/peer.key`,
+];
+
 /** The arguments of `docker` that start a member. */
 export function runArguments(plan: KindPlan, member: string): string[] {
   // Restart with the machine, as Kind's nodes do. Run as the user who owns the keys.
   const options = ['--network', plan.network, '--restart', 'unless-stopped', '--volume', `${member}:/var/lib/quorate`];
-  if (plan.tls) options.push('--user', '0:0', '--volume', `${memberPki(plan, member)}:${PKI}:ro`);
+  if (plan.tls) {
+    options.push('--user', '0:0', '--volume', `${memberPki(plan, member)}:${PKI}:ro`);
+    options.push(...TLS_CLIENT_ENV.map((variable) => `--env=${variable}`));
+  }
   return ['run', '--detach', '--name', member, ...options, plan.image, ...memberFlags(plan, member)];
 }
 
@@ -129,7 +140,10 @@ export function kindConfig(plan: KindPlan, template: string): string {
   const patches = (config.kubeadmConfigPatches ?? []).map((text) => parse(text) as EtcdPatch | null);
   const external = patches.findLast((patch) => patch?.etcd?.external)?.etcd?.external;
   if (external === undefined || plan.tls !== (external.caFile !== undefined)) {
-    throw new TypeError(`--config: kubeadmConfigPatches must set etcd.external as ${templateFile(plan)} does`);
+    const plaintext = plan.tls && external !== undefined ? ', unless you add --no-tls' : '';
+    throw new TypeError(
+      `--config: kubeadmConfigPatches must set etcd.external as ${templateFile(plan)} does${plaintext}`,
+    );
   }
   external.endpoints = endpoints(plan);
   return stringify({ ...config, name: plan.name, kubeadmConfigPatches: patches.map((patch) => stringify(patch)) });

@@ -75,7 +75,7 @@ describe.skipIf(lacks(ENGINE))(
       (await docker('ps', '--all', '--filter', `name=${NAME}-etcd`, '--format', '{{.Names}}')).split('\n').sort();
 
     test('kind-up starts three members with TLS, creates the Kind cluster and waits for its nodes', async () => {
-      const output = await script('kind-up', '--tls', '--members', '3', '--image', tag);
+      const output = await script('kind-up', '--members', '3', '--image', tag);
       expect(output).toContain('done.');
       expect(await containers()).toEqual([1, 2, 3].map((i) => `${NAME}-etcd-${i}`));
       const config = join(REPO, '.cache/kind', NAME, 'kind-config.yaml');
@@ -118,6 +118,10 @@ describe.skipIf(lacks(ENGINE))(
       stranger.close();
     });
 
+    test("quorate's commands need no flags in a member's container", async () => {
+      expect(await docker('exec', `${NAME}-etcd-1`, 'quorate', 'members')).toContain(`${NAME}-etcd-3`);
+    });
+
     test('a second kind-up, with one member stopped, keeps the existing cluster and its data', async () => {
       const before = called().length;
       await docker('stop', `${NAME}-etcd-1`);
@@ -130,7 +134,7 @@ describe.skipIf(lacks(ENGINE))(
 
     test.each([
       { options: ['--tls'], reason: 'it was created with --members 3 --tls' },
-      { options: ['--members', '3'], reason: 'it was created with --members 3 --tls' },
+      { options: ['--no-tls', '--members', '3'], reason: 'it was created with --members 3 --tls' },
       { options: ['--tls', '--members', '3', '--image', 'other'], reason: 'runs the image quorate:test' },
       {
         options: ['--tls', '--members', '3', '--node-image', 'other'],

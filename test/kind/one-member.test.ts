@@ -6,7 +6,7 @@ import { RawClient } from '../support/raw-client.ts';
 import { text } from '../support/values.ts';
 import { addressOf, apply, docker, eventually, kubectl, KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { expectComplianceUnderKills, SHORT_INTERVALS } from './support/compliance.ts';
-import { API_SERVER_FILES, KindCluster, kindUp } from './support/kind-cluster.ts';
+import { API_SERVER_FILES, CONTROL_PLANE, KindCluster, kindUp } from './support/kind-cluster.ts';
 
 const ENCRYPTION = JSON.stringify({
   apiVersion: 'apiserver.config.k8s.io/v1',
@@ -78,11 +78,16 @@ describe.skipIf(lacks(KIND))('Kind on one member', { timeout: STEP_TIMEOUT_MS },
     'kind-up %s refuses an existing cluster that was created with other options',
     async (...options) => {
       await expect(kindUp(['--image', cluster.image, ...options])).rejects.toThrow(
-        /was created with --members 1, without --tls.*\n.*scripts\/kind-down/,
+        /was created with --members 1 --no-tls.*\n.*scripts\/kind-down/,
       );
       expect(await docker('ps', '--all', '--filter', 'name=-etcd-', '--format', '{{.Names}}')).toBe(cluster.members[0]);
     },
   );
+
+  test('kind-up without options keeps a cluster that has no TLS', async () => {
+    expect(await kindUp(['--image', cluster.image])).toContain(CONTROL_PLANE);
+    expect(await kubectl('get', 'secret', 'probe', '-o', 'name')).toBe('secret/probe');
+  });
 
   test('the Kubernetes compliance checks pass while the member is repeatedly killed', () =>
     expectComplianceUnderKills(cluster.members));

@@ -10,6 +10,7 @@ import { step, stepWith } from './page.ts';
 
 export interface KindOptions {
   readonly members?: 1 | 3;
+  /** Default: false, so that a test's client needs no certificate. */
   readonly tls?: boolean;
   /** The members' image. Default: that of buildImage(). */
   readonly image?: string;
@@ -83,7 +84,7 @@ export function kindUp(args: readonly string[]): Promise<string> {
 export async function kindUpArguments(image: string, options: KindOptions): Promise<string[]> {
   const { members = 1, tls = false, flags = [] } = options;
   const files = ['--image', image, '--node-image', NODE_IMAGE, '--config', await writeConfig(options)];
-  return [...files, '--members', String(members), ...(tls ? ['--tls'] : []), '--', ...flags];
+  return [...files, '--members', String(members), ...(tls ? [] : ['--no-tls']), '--', ...flags];
 }
 
 function volumePath(name: string): string {

@@ -97,25 +97,41 @@ describe('the configuration for Kind', () => {
   });
 });
 
-test.each([
-  { options: [], builds: true },
-  { options: ['--image', 'quorate'], builds: false },
-])('"up" with the options $options builds the image: $builds', ({ options, builds }) => {
+/** Runs "up" with stubs that record their arguments, and returns those. With `exists`, they report a cluster without TLS. */
+function callsOfUp(options: readonly string[], exists = false): string {
   const bin = mkdtempSync(join(dir, 'bin-'));
   const calls = join(bin, 'calls');
-  // These stubs only record their arguments.
-  for (const program of ['docker', 'kind', 'kubectl'])
-    writeFileSync(join(bin, program), `#!/bin/sh\necho "${program} $*" >>"${calls}"\n`, { mode: 0o755 });
   const name = `kind-unit-${randomInt(1_000_000)}`;
+  const responses = exists
+    ? `'get clusters') echo ${name} ;; cp*) echo http://${name}-etcd-1:2379 ;; container*) echo '{"Image":"quorate"}' ;;`
+    : 'container*) exit 1 ;;';
+  for (const program of ['docker', 'kind', 'kubectl']) {
+    const script = `#!/bin/sh\necho "${program} $*" >>"${calls}"\ncase "$*" in ${responses} esac\n`;
+    writeFileSync(join(bin, program), script, { mode: 0o755 });
+  }
   try {
     const args = [join(REPO, 'scripts/kind/main.ts'), 'up', '--name', name, ...options];
     const env = { ...process.env, PATH: `${bin}:${process.env['PATH'] ?? ''}` };
     const { status, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8' });
-    expect(status, stderr).toBe(0);
-    expect(readFileSync(calls, 'utf8').includes('docker build ')).toBe(builds);
+    if (status !== 0) throw new Error(stderr);
+    return readFileSync(calls, 'utf8');
   } finally {
     rmSync(join(REPO, '.cache/kind', name), { recursive: true, force: true });
   }
+}
+
+test.each([
+  { options: [], builds: true, tls: true },
+  { options: ['--image', 'quorate', '--no-tls'], builds: false, tls: false },
+])('"up" with the options $options builds the image: $builds, and uses TLS: $tls', ({ options, builds, tls }) => {
+  const calls = callsOfUp(options);
+  expect(calls.includes('docker build ')).toBe(builds);
+  expect(calls).toContain(`--listen-client-urls=${tls ? 'https' : 'http'}:`);
+});
+
+test('"up" resumes an existing cluster without TLS, unless it is asked for TLS', () => {
+  expect(callsOfUp(['--image', 'quorate'], true)).toMatch(/docker start \S+-etcd-1/);
+  expect(() => callsOfUp(['--image', 'quorate', '--tls'], true)).toThrow('created with --members 1 --no-tls');
 });
 
 describe('a member for Kind', () => {
