@@ -4,7 +4,6 @@ etcd:
   enabled: true
   # The empty tag replaces the parent's, which is etcd's.
   image: { repository: registry.example/quorate, tag: '' }
-  strictSelectors: true
 
   # The volumes hold the members' names and URLs, so these must not change.
   fullnameOverride: shop-etcd
@@ -31,7 +30,7 @@ etcd:
   # extraArgs: [--auto-compaction-mode=revision, --auto-compaction-retention=1000]
 
   auth:
-    # Omit this if auth.rbac.create was false. It would turn authentication on.
+    # If auth.rbac.create was false, omit this, which would turn authentication on, and set networkPolicy.clients.
     secretName: shop-etcd
     passwordKey: etcd-root-password
     # Omit this for simple tokens.

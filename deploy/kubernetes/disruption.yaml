@@ -8,4 +8,4 @@ metadata:
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: { app.kubernetes.io/name: quorate }
+    matchLabels: { app.kubernetes.io/name: quorate, quorate/store: quorate }

@@ -12,6 +12,7 @@ import { CHART, writeParentChart } from '../support/parent-chart.ts';
 import { releaseCommit, releasedTree } from '../support/released-quorate.ts';
 
 const WITHOUT_VOLUME = '--set=members=1,persistence.enabled=false,backup.url=file:///backup';
+const OPEN = '--set=networkPolicy.clients=anyone';
 const POLL = { timeout: 30_000, interval: 1000 };
 
 const binaries = findBinaries();
@@ -30,7 +31,7 @@ describe.skipIf(
   }
   const kubectlPath = join(process.env['KUBEBUILDER_ASSETS'] ?? '', 'kubectl');
   const kubectl = (...args: string[]): Promise<string> => run(kubectlPath, args);
-  const helm = (...args: string[]): Promise<string> => run('helm', args);
+  const helm = (...args: string[]): Promise<string> => run('helm', args.includes(CHART) ? [...args, OPEN] : args);
 
   beforeAll(async () => {
     const intervals = { eventTtlSeconds: 3600, compactionSeconds: 300 };
@@ -77,7 +78,9 @@ describe.skipIf(
     onTestFinished(() => rmSync(parent, { recursive: true }));
     const upgrade = (values: string): Promise<string> =>
       helm('upgrade', '--install', 'shop', parent, '--reuse-values', `--set=${values}`);
-    await upgrade('one.enabled=true,two.enabled=false');
+    await upgrade(
+      'one.enabled=true,two.enabled=false,one.networkPolicy.clients=anyone,two.networkPolicy.clients=anyone',
+    );
     await expect(upgrade('one.enabled=false,two.enabled=true')).rejects.toThrow('rename shop-one to shop-two');
     await upgrade('two.enabled=true,two.fullnameOverride=shop-two');
     await expect(upgrade('two.fullnameOverride=shop-three')).rejects.toThrow('rename shop-two to shop-three');

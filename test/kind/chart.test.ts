@@ -8,7 +8,7 @@ import { readSteps } from '../support/migration-guide.ts';
 import { ETCD, lacks, program } from '../support/needs.ts';
 import { etcdToolPath } from '../support/real-etcd.ts';
 import { releaseCommit } from '../support/released-quorate.ts';
-import { Namespace, SMALL, startChartCluster } from './support/chart-cluster.ts';
+import { Namespace, OPEN, SMALL, startChartCluster } from './support/chart-cluster.ts';
 import { apply, docker, eventually, kubectl, KIND, REPO, run, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { CONTROL_PLANE, KindCluster } from './support/kind-cluster.ts';
 import { SteadyWrites } from './support/steady-writes.ts';
@@ -18,6 +18,7 @@ const STEPS = readSteps('helm.md');
 const TLS_SECTION = readFileSync(join(REPO, 'docs/helm.md'), 'utf8').split('### TLS')[1]!;
 const RESTARTS = Number(process.env['RESTARTS'] ?? 10);
 const PODS = ['quorate-0', 'quorate-1', 'quorate-2'];
+const FROM_OUTSIDE = '--set networkPolicy.clients=anyone';
 const BACKUP_VOLUME = {
   extraVolumes: [{ name: 'backup', hostPath: { path: '/var/backup' } }],
   extraVolumeMounts: [{ name: 'backup', mountPath: '/backup' }],
@@ -36,7 +37,7 @@ const upgrade = (release: string, values: object, ...more: readonly string[]): P
     JSON.stringify(values),
   );
 const install = (release: string, values: object): Promise<string> =>
-  upgrade(release, { ...SMALL, ...values }, '--install', '--wait', '--timeout=10m');
+  upgrade(release, { ...SMALL, ...OPEN, ...values }, '--install', '--wait', '--timeout=10m');
 const uninstall = (release: string): Promise<string> => run('helm', ['uninstall', release, '-n', 'my-app']);
 const loseVolumes = (...pods: readonly string[]): Promise<string> =>
   inApp('delete', ...pods.map((pod) => `pvc/data-${pod}`), ...pods.map((pod) => `pod/${pod}`));
@@ -81,7 +82,7 @@ describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { 
       'values.json',
       JSON.stringify({ ...SMALL, ...BACKUP_VOLUME, backup, tls: { secretName: 'tls' } }),
     );
-    await follow('install', `--values ${values} --timeout=10m`);
+    await follow('install', `--values ${values} ${FROM_OUTSIDE} --timeout=10m`);
     // The test has no cluster DNS, so it adds the Service's address to the certificate. The pods read it without a restart.
     endpoint = await app.endpointOf('quorate');
     await createSecret([...names, endpoint.split(':')[0]!]);
@@ -141,7 +142,7 @@ describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { 
     await sleep(5000);
     await uninstall('quorate');
     await inApp('delete', 'jobs,configmaps,pvc', '--selector=app.kubernetes.io/name=quorate');
-    await follow('install', `--values ${folder.dir}/values.json --wait=false`);
+    await follow('install', `--values ${folder.dir}/values.json ${FROM_OUTSIDE} --wait=false`);
     for (const pod of PODS) await app.whenLogged(pod, /holds an earlier cluster/);
     await follow('restore', '--timeout=10m');
     const member = `--endpoints=${await app.endpointOf('quorate')}`;
@@ -153,7 +154,7 @@ describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { 
 
   test('the backup of three members is restored to one member in a new namespace', async () => {
     const inMoved = (...args: readonly string[]): Promise<string> => kubectl('-n', 'moved', ...args);
-    const values = JSON.stringify({ ...SMALL, ...BACKUP_VOLUME, members: 1 });
+    const values = JSON.stringify({ ...SMALL, ...OPEN, ...BACKUP_VOLUME, members: 1 });
     await run(
       'helm',
       ['install', 'quorate', CHART, '-n', 'moved', '--create-namespace', '--values=-', '--wait'],
@@ -181,14 +182,30 @@ describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { 
     await uninstall('alone');
   });
 
-  test('a member without a volume restores its backup in each new pod', async () => {
+  test("a member without a volume creates its backup's folder only once, and restores the backup in each new pod", async () => {
+    const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
+    const claims = ['backup', 'wrong'].map((name) => ({
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: { name },
+      spec,
+    }));
+    await apply(claims, '-n', 'my-app');
+    const on = (claimName: string): object => ({
+      ...BACKUP_VOLUME,
+      extraVolumes: [{ name: 'backup', persistentVolumeClaim: { claimName } }],
+    });
     const backup = { url: 'file:///backup/small' };
-    await install('small', { ...BACKUP_VOLUME, members: 1, persistence: { enabled: false }, backup });
+    await install('small', { ...on('backup'), members: 1, persistence: { enabled: false }, backup });
     await plain('small', 'put', 'key', 'value');
     await inApp('delete', 'pod/small-0');
     await app.whenReady('small-0');
     expect(await plain('small', 'get', 'key', '--print-value-only')).toBe('value');
     await app.helm(['test', 'small', '--logs']);
+    await upgrade('small', on('wrong'));
+    await app.whenLogged('small-0', /mkdir/);
+    await upgrade('small', on('backup'), '--wait', '--timeout=10m');
+    expect(await plain('small', 'get', 'key', '--print-value-only')).toBe('value');
     await uninstall('small');
   });
 
@@ -198,24 +215,36 @@ describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { 
     await uninstall('five');
   });
 
-  test.skipIf(lacks(releaseCommit('0.2.0')))(
-    'the API server accepts an upgrade from the manifests of the last release to the current manifests or the chart',
-    async () => {
+  test.skipIf(lacks(releaseCommit('0.2.0'))).each([
+    ['0.2.0', 'ab876f6'],
+    ['0.7.0', '4099e082'],
+  ])(
+    'the API server accepts an upgrade from the manifests of %s to the current manifests or the chart',
+    async (_release, commit) => {
+      const [byKubectl, byHelm] = [`kubectl-${commit}`, `helm-${commit}`];
       // The API server rejects a changed selector or volume claim. No pod needs to run for that.
       const applyStopped = (text: string, namespace: string) =>
         apply(text.replace(/replicas: \d/, 'replicas: 0'), '-n', namespace);
-      for (const namespace of ['by-kubectl', 'by-helm']) await kubectl('create', 'namespace', namespace);
+      for (const namespace of [byKubectl, byHelm]) await kubectl('create', 'namespace', namespace);
       for (const file of ['statefulset', 'disruption', 'without-volume']) {
         const path = `deploy/kubernetes/${file}.yaml`;
-        const released = await run('git', ['show', `ab876f6:${path}`]);
-        for (const namespace of ['by-kubectl', 'by-helm']) await applyStopped(released, namespace);
-        await applyStopped(readFileSync(join(REPO, path), 'utf8'), 'by-kubectl');
+        const released = await run('git', ['show', `${commit}:${path}`]);
+        for (const namespace of [byKubectl, byHelm]) await applyStopped(released, namespace);
+        await applyStopped(readFileSync(join(REPO, path), 'utf8'), byKubectl);
       }
-      const args = ['install', 'quorate', CHART, '-n', 'by-helm', '--set=stopped=true', '--take-ownership'];
+      const args = [
+        'install',
+        'quorate',
+        CHART,
+        '-n',
+        byHelm,
+        '--set=stopped=true,networkPolicy.clients=namespace',
+        '--take-ownership',
+      ];
       if (!(await run('helm', ['version', '--short'])).startsWith('v3.')) args.push('--force-conflicts');
       await run('helm', args);
       const mountsToken = '-o=jsonpath={.spec.template.spec.automountServiceAccountToken}';
-      for (const namespace of ['by-kubectl', 'by-helm'])
+      for (const namespace of [byKubectl, byHelm])
         expect(await kubectl('-n', namespace, 'get', 'statefulset/quorate', mountsToken)).toBe('true');
     },
   );

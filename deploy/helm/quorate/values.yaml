@@ -8,9 +8,9 @@
 fullnameOverride: ''
 nameOverride: ''
 
-# Set it for every new release. The Services, policies and budget then select only this store's pods, and not another
-# chart's with the same app.kubernetes.io/name. A release from chart 0.6.0 or earlier must first finish one upgrade without it.
-strictSelectors: false
+# The Services, policy and budget select only this store's pods, and not another chart's with the same
+# app.kubernetes.io/name. A release from chart 0.6.0 or earlier must first finish one upgrade with false.
+strictSelectors: true
 
 # 1, 3 or 5. Three members tolerate one failure, and five tolerate two. An upgrade cannot change the count.
 members: 3
@@ -60,12 +60,17 @@ auth:
     signMethod: RS256
     ttl: 10m
 
+# The chart's NetworkPolicy admits only members to the peer port. Your network plugin must enforce it.
 networkPolicy:
-  # Admits only members to the peer port. Always on with authentication, unless the peers use mutual TLS.
-  # Turn it on as well if one CA issues the certificates of clients and peers.
-  enabled: false
-  # Who may reach the other ports, as the `from` of an ingress rule. Default: anyone, even in a namespace that denies by default.
+  # Who may reach the client port:
+  #   namespace  the pods of the release's namespace, and clientsFrom.
+  #   listed     only clientsFrom, and what your own policies admit.
+  #   anyone     every address, even in a namespace that denies by default.
+  # Default: listed with clientsFrom, or else anyone with a password or client certificates. Otherwise you must choose.
+  clients: ''
+  # The `from` of an ingress rule.
   clientsFrom: []
+  # The same for the metrics port, which serves no keys. Default: anyone.
   metricsFrom: []
 
 # Only without persistence. Parallel lets a rollback replace a pod that is not ready. `helm install` chooses it by itself;
@@ -93,6 +98,7 @@ tls:
 
 backup:
   # s3://bucket/path, or file:///path on a volume in extraVolumes that all members share. A single member restores it when it has no data.
+  # The chart creates that member's folder for a first install, except on a hostPath, which might be a bare mount point.
   url: ''
   # A Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. Or give the service account a role.
   credentialsSecret: ''

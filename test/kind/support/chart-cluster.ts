@@ -8,6 +8,9 @@ const SERVICE_AND_POD_ADDRESSES = ['10.96.0.0/16', '10.244.0.0/16'];
 /** All members share one node. */
 export const SMALL = { antiAffinity: false, resources: { requests: { cpu: '200m', memory: '64Mi' } } };
 
+/** The tests connect from outside the cluster. */
+export const OPEN = { networkPolicy: { clients: 'anyone' } };
+
 /** The cluster has the chart's default image and empty volumes. This process reaches its Services and pods. */
 export async function startChartCluster(): Promise<KindCluster> {
   const cluster = await KindCluster.start();

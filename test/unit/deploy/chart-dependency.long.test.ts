@@ -13,7 +13,9 @@ import { CHART, writeParentChart } from '../../support/parent-chart.ts';
 import { releaseCommit, releasedTree } from '../../support/released-quorate.ts';
 
 const NAME = 'app.kubernetes.io/name';
-const MEMBERS = { matchLabels: { [NAME]: 'shop-etcd' } };
+const NAMED = { matchLabels: { [NAME]: 'shop-etcd' } };
+const MEMBERS = { matchLabels: { ...NAMED.matchLabels, 'quorate/store': 'shop-etcd' } };
+const OPEN = { networkPolicy: { clients: 'anyone' } };
 const GLOBAL = { imageRegistry: 'mirror.example', imagePullSecrets: ['pull'], defaultStorageClass: 'fast' };
 
 interface Resource {
@@ -54,7 +56,7 @@ function configOf(resources: readonly Resource[]): ServerConfig {
 describe.skipIf(lacks(program('helm')))('the chart', () => {
   let dir: string;
   const below = (etcd: object, global = {}): Resource[] =>
-    render(join(dir, 'shop'), { etcd: { enabled: true, ...etcd }, global });
+    render(join(dir, 'shop'), { etcd: { enabled: true, ...OPEN, ...etcd }, global });
 
   beforeAll(() => {
     dir = mkdtempSync(join(tmpdir(), 'quorate-parent-'));
@@ -81,14 +83,24 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
       cpSync(join(released, 'values.yaml'), join(reused, 'values.yaml'));
     }, 300_000);
 
-    /** A StatefulSet is compared in full, but for the label that its pods have gained. */
+    /** What the upgrade from a chart without the label quorate/store needs. */
+    const FIRST_UPGRADE = { ...OPEN, strictSelectors: false };
+
+    /** A StatefulSet is compared in full, but for the label and the flag that its pods have gained. */
     const identities = (chart: string, values: object): unknown[] =>
-      render(chart, values, '--skip-tests').map((each) => {
-        if (each.kind === 'StatefulSet') delete each.spec?.template?.metadata.labels?.['quorate/store'];
-        return each.kind === 'StatefulSet'
-          ? each
-          : [each.kind, each.metadata.name, each.metadata.labels, each.spec?.selector];
-      });
+      render(chart, values, '--skip-tests')
+        .filter(({ kind }) => kind !== 'NetworkPolicy')
+        .map((each) => {
+          if (each.kind === 'StatefulSet') {
+            const { metadata, spec } = each.spec!.template!;
+            delete metadata.labels?.['quorate/store'];
+            const member = spec!.containers![0]!;
+            member.args = member.args.filter((arg) => !arg.startsWith('--peer-cert-allowed-hostname='));
+          }
+          return each.kind === 'StatefulSet'
+            ? each
+            : [each.kind, each.metadata.name, each.metadata.labels, each.spec?.selector];
+        });
 
     test.each([
       {},
@@ -102,12 +114,13 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
       { stopped: true, restore: { token: 'a' }, backup: { url: 's3://a/b', keySecret: 'key' }, antiAffinity: false },
     ])('keeps the names, selectors and pods of %j', (values) => {
       const expected = identities(released, values);
-      for (const chart of [CHART, reused]) expect(identities(chart, values)).toEqual(expected);
+      expect(identities(CHART, { ...values, ...FIRST_UPGRADE })).toEqual(expected);
+      expect(identities(reused, { ...values, ...OPEN })).toEqual(expected);
     });
 
     test('keeps them under an alias', () => {
       const values = { global: GLOBAL };
-      expect(identities(join(dir, 'shop'), values)).toEqual(
+      expect(identities(join(dir, 'shop'), { ...values, etcd: FIRST_UPGRADE })).toEqual(
         identities(writeParentChart(join(dir, 'old'), released), values),
       );
     });
@@ -117,7 +130,7 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
         auth: { secretName: 'a', jwt: { secretName: 'b' } },
         tls: { secretName: 'c', peer: { mode: 'auto' } },
       };
-      expect(render(reused, values)).toEqual(render(CHART, values));
+      expect(render(reused, values)).toEqual(render(CHART, { ...values, strictSelectors: false }));
     });
   });
 
@@ -132,7 +145,7 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
 
   test('labels every object, and selects only its members', () => {
     const labels = { commonLabels: { team: 'a', [NAME]: 'shop' }, podLabels: { tier: 'b', [NAME]: 'shop' } };
-    const all = { networkPolicy: { enabled: true }, monitoring: { serviceMonitor: true }, stopped: true, toEtcd: true };
+    const all = { monitoring: { serviceMonitor: true }, stopped: true, toEtcd: true };
     const own = below({ ...labels, ...all }).filter(({ metadata }) => metadata.name !== 'shop');
     const pods = own.flatMap((each) => (each.kind === 'Pod' ? each : (each.spec?.template ?? [])));
     for (const { metadata } of [...own, ...pods])
@@ -144,19 +157,17 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
     expect(podOf(own).metadata.labels).toHaveProperty('tier', 'b');
   });
 
-  test("narrows every selector with strictSelectors, but the StatefulSet's immutable one", () => {
-    const resources = below({
-      strictSelectors: true,
-      networkPolicy: { enabled: true },
-      monitoring: { serviceMonitor: true },
-    });
-    const matchLabels = { ...MEMBERS.matchLabels, 'quorate/store': 'shop-etcd' };
-    expect(podOf(below({})).metadata.labels).toMatchObject(matchLabels);
+  test.each([
+    [{}, MEMBERS],
+    [{ strictSelectors: false }, NAMED],
+  ])("with %j, has every selector but the StatefulSet's immutable one select %j", (values, { matchLabels }) => {
+    const resources = below({ ...values, monitoring: { serviceMonitor: true } });
+    expect(podOf(resources).metadata.labels).toMatchObject(MEMBERS.matchLabels);
     const services = resources.filter(({ kind, metadata }) => kind === 'Service' && metadata.name !== 'shop');
     expect(services.map(({ spec }) => spec?.selector)).toEqual([matchLabels, matchLabels, matchLabels]);
     expect(find(resources, 'PodDisruptionBudget')?.spec?.selector).toEqual({ matchLabels });
     expect(find(resources, 'NetworkPolicy')).toHaveProperty('spec.podSelector', { matchLabels });
-    expect(find(resources, 'StatefulSet')?.spec?.selector).toEqual(MEMBERS);
+    expect(find(resources, 'StatefulSet')?.spec?.selector).toEqual(NAMED);
   });
 
   test.each([
@@ -166,7 +177,7 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
     { containerSecurityContext: { enabled: false } },
   ])("ignores a parent's %j, and refuses it without a parent", (values) => {
     expect(below(values)).toEqual(below({}));
-    expect(() => render(CHART, values)).toThrow('schema');
+    expect(() => render(CHART, { ...OPEN, ...values })).toThrow('schema');
   });
 
   test('applies global values, and those for the Service, the placement and the user', () => {
@@ -202,25 +213,36 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
     [{ peer: { mode: 'auto' } }, 'https', true],
     [{ secretName: 'a' }, 'https', false],
     [{ files: { cert: 'cert.pem' }, peer: { secretName: 'b' } }, 'https', false],
-  ])('with authentication and tls=%j, has %s peers and a NetworkPolicy: %s', (tls, scheme, hasPolicy) => {
+  ])('with authentication and tls=%j, has %s peers that need no certificate: %s', (tls, scheme, isOpen) => {
     const resources = below({ auth: { secretName: 'root' }, tls });
     const { auth, peerTls, initialCluster } = configOf(resources);
     expect(auth.rootPasswordFile).toBe('/etc/quorate/auth/password');
     expect(initialCluster[0]?.peerURLs).toEqual([`${scheme}://shop-etcd-0.shop-etcd-peers.app.svc:2380`]);
-    expect(peerTls?.requiresCertificate === true).toBe(!hasPolicy);
-    expect(find(resources, 'NetworkPolicy') !== undefined).toBe(hasPolicy);
+    expect(peerTls?.requiresCertificate === true).toBe(!isOpen);
   });
 
-  test('admits only members to the peer port, and its test beside the chosen clients', () => {
-    const client = { podSelector: { matchLabels: { app: 'web' } } };
-    const resources = below({ networkPolicy: { enabled: true, clientsFrom: [client] } });
-    const tester = { [NAME]: resources.find(({ kind }) => kind === 'Pod')?.metadata.labels?.[NAME] };
+  const web = { podSelector: { matchLabels: { app: 'web' } } };
+  const tester = { podSelector: { matchLabels: { [NAME]: 'shop-etcd.test' } } };
+
+  test.each([
+    [{ networkPolicy: { clients: 'namespace' } }, [{ podSelector: {} }]],
+    [{ networkPolicy: { clients: 'namespace', clientsFrom: [web] } }, [{ podSelector: {} }, web]],
+    [{ networkPolicy: { clients: 'listed' } }, [tester]],
+    [{ networkPolicy: { clientsFrom: [web] } }, [tester, web]],
+    [{ networkPolicy: { enabled: true, clientsFrom: [web] }, auth: { secretName: 'root' } }, [tester, web]],
+    [{ networkPolicy: { clients: 'anyone' } }, undefined],
+    [{ networkPolicy: {}, auth: { secretName: 'root' } }, undefined],
+    [{ networkPolicy: {}, tls: { secretName: 'tls' } }, undefined],
+  ])('with %j, admits only members to the peer port, and clients from %j', (values, from) => {
+    const resources = below(values);
+    const testPod = resources.find(({ kind }) => kind === 'Pod');
+    expect(testPod?.metadata.labels).toMatchObject(tester.podSelector.matchLabels);
     expect(find(resources, 'NetworkPolicy')?.spec).toEqual({
       podSelector: MEMBERS,
       policyTypes: ['Ingress'],
       ingress: [
         { ports: [{ port: 2379 }, { port: 2380 }], from: [{ podSelector: MEMBERS }] },
-        { ports: [{ port: 2379 }], from: [{ podSelector: { matchLabels: tester } }, client] },
+        { ports: [{ port: 2379 }], from },
         { ports: [{ port: 2381 }] },
       ],
     });
@@ -242,6 +264,8 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
   });
 
   test.each([
+    [{ networkPolicy: {} }, /etcd.networkPolicy.clients=namespace/],
+    [{ networkPolicy: { clients: 'anyone', allowExternal: false } }, /allowExternal has no effect/],
     [{ auth: { rbac: { create: true } } }, /rbac/],
     [{ networkPolicy: { enabled: true, clientFrom: [] } }, /clientFrom/],
     [{ auth: { rbac: { rootPassword: 'a' } } }, /rbac has no effect/],

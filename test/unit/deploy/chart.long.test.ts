@@ -1,11 +1,14 @@
 /** What the Helm chart renders. test/kind/chart.test.ts installs it. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
+import { whyNotAllowed } from '#adapters/platform/tls/certificate-rules.ts';
+import { CertificateFolder } from '../../support/certificates.ts';
 import { lacks, program } from '../../support/needs.ts';
 import { promqlUse } from '../../support/promql.ts';
 
@@ -14,7 +17,7 @@ const CHART = join(REPO, 'deploy/helm/quorate');
 
 interface Pod {
   readonly containers: readonly { args: string[]; volumeMounts: { name: string; mountPath: string }[] }[];
-  readonly initContainers?: readonly { command: string[] }[];
+  readonly initContainers?: readonly { command: string[]; workingDir: string; volumeMounts: object[] }[];
   readonly volumes?: readonly { name: string }[];
 }
 
@@ -31,12 +34,15 @@ interface Resource {
 
 function render(values: object): Resource[] {
   const args = ['template', 'store', CHART, '--namespace=shop', '--kube-version=1.34.0', '--values=-'];
-  const { status, stdout, stderr } = spawnSync('helm', args, { input: JSON.stringify(values), encoding: 'utf8' });
+  const input = JSON.stringify({ networkPolicy: { clients: 'namespace' }, ...values });
+  const { status, stdout, stderr } = spawnSync('helm', args, { input, encoding: 'utf8' });
   if (status !== 0) throw new Error(stderr);
   return parseAllDocuments(stdout).map((document) => document.toJS() as Resource);
 }
 
 const ofKind = (resources: readonly Resource[], kind: string) => resources.filter((each) => each.kind === kind);
+
+const podOf = (values: object): Pod => ofKind(render(values), 'StatefulSet')[0]!.spec.template.spec;
 
 function serverConfig(pod: Pod | undefined) {
   const args = (pod?.containers[0]?.args ?? []).map((arg) =>
@@ -84,6 +90,58 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
     expect(ofKind(resources, 'PodDisruptionBudget')).toHaveLength(members === 1 ? 0 : 1);
     const mounts = pod?.containers[0]?.volumeMounts.map(({ name }) => name);
     expect(mounts).toEqual(['data', ...(pod?.volumes ?? []).map(({ name }) => name)]);
+  });
+
+  test("admits the members' certificate to the peer port, and not an application's from the same CA", async () => {
+    const folder = new CertificateFolder();
+    onTestFinished(() => folder.remove());
+    const authority = await folder.authority('ca');
+    const { peerTls } = serverConfig(podOf({ tls: { secretName: 'tls' } }));
+    const isAdmitted = async (...hosts: string[]): Promise<boolean> =>
+      whyNotAllowed(peerTls!, new X509Certificate((await authority.issue('name', { hosts })).cert)) === undefined;
+    expect(await isAdmitted('*.store-peers.shop.svc')).toBe(true);
+    expect(await isAdmitted(...[0, 1, 2].map((at) => `store-${at}.store-peers.shop.svc`))).toBe(true);
+    expect(await isAdmitted()).toBe(false);
+    expect(await isAdmitted('app.shop.svc', '*.shop.svc')).toBe(false);
+  });
+
+  test.each([
+    { extraArgs: ['--peer-cert-allowed-cn=member'] },
+    { extraEnv: [{ name: 'ETCD_PEER_CERT_ALLOWED_HOSTNAME', value: 'member' }] },
+  ])("leaves the admission of peers to the user's %j", (values) => {
+    expect(serverConfig(podOf({ tls: { secretName: 'tls' }, ...values })).peerTls?.allowedHostnames).toEqual([]);
+  });
+
+  describe("a single member's backup folder", () => {
+    const onVolume = (mountPath: string, volume: object = { persistentVolumeClaim: { claimName: 'backup' } }) => ({
+      members: 1,
+      backup: { url: `file://${mountPath}/stores/a%20b` },
+      extraVolumes: [{ name: 'backup', ...volume }],
+      extraVolumeMounts: [{ name: 'backup', mountPath }],
+    });
+
+    test.each([
+      { recorded: [], isCreated: true },
+      { recorded: ['store-0'], isCreated: false },
+    ])('is created while the bootstrap record lists $recorded: $isCreated', ({ recorded, isCreated }) => {
+      const dir = mkdtempSync(join(tmpdir(), 'quorate-volume-'));
+      onTestFinished(() => rmSync(dir, { recursive: true }));
+      const pod = podOf(onVolume(dir));
+      const { command, workingDir, volumeMounts } = pod.initContainers![0]!;
+      expect(volumeMounts).toContainEqual({ name: 'backup', mountPath: dir });
+      expect(volumeMounts).toContainEqual({ name: 'quorate-bootstrap', mountPath: workingDir, readOnly: true });
+      expect(pod.volumes?.at(-1)).toMatchObject({ configMap: { name: serverConfig(pod).bootstrapConfigMap } });
+      // The kubelet's layout of a ConfigMap.
+      const cwd = join(dir, 'record');
+      mkdirSync(join(cwd, '..data'), { recursive: true });
+      for (const name of recorded) writeFileSync(join(cwd, name), 'id');
+      expect(spawnSync(process.execPath, command.slice(1), { cwd }).status).toBe(0);
+      expect(existsSync(new URL(serverConfig(pod).restoreFrom!.url))).toBe(isCreated);
+    });
+
+    test('is not created on a hostPath, which may be a bare mount point', () => {
+      expect(podOf(onVolume('/backup', { hostPath: { path: '/mnt/backup' } })).initContainers).toBeUndefined();
+    });
   });
 
   const restoring = (token: string): Resource[] =>
@@ -143,6 +201,11 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
   });
 
   test.each([
+    [{ networkPolicy: {} }, /has no authentication.*clients=namespace.*clients=anyone.*auth.secretName/s],
+    [{ networkPolicy: { enabled: true } }, /has no authentication/],
+    [{ networkPolicy: {}, tls: { secretName: 'a', requireClientCertificate: false } }, /has no authentication/],
+    [{ networkPolicy: { clients: 'all' } }, /clients/],
+    [{ networkPolicy: { clients: 'anyone', clientsFrom: [{ podSelector: {} }] } }, /clientsFrom has no effect/],
     [{ members: 2 }, /members/],
     [{ member: 1 }, /member/],
     [{ backup: { url: 'bucket/path' } }, /url/],

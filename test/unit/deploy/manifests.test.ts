@@ -138,6 +138,7 @@ describe('the StatefulSet', () => {
       'v1 ConfigMap quorate-bootstrap',
       'rbac.authorization.k8s.io/v1 Role quorate',
       'rbac.authorization.k8s.io/v1 RoleBinding quorate',
+      'networking.k8s.io/v1 NetworkPolicy quorate',
       'v1 Service quorate-peers',
       'v1 Service quorate',
       'apps/v1 StatefulSet quorate',
@@ -145,9 +146,9 @@ describe('the StatefulSet', () => {
   });
 
   test('selects its own pods, as do the services, the anti-affinity rule and the disruption budget', () => {
-    // The pods of an earlier manifest lack that label.
-    const { 'quorate/store': _store, ...labels } = template.metadata.labels;
-    expect(set.spec.selector.matchLabels).toEqual(labels);
+    const { labels } = template.metadata;
+    // This selector is immutable.
+    expect(set.spec.selector.matchLabels).toEqual({ 'app.kubernetes.io/name': 'quorate' });
     for (const service of services) expect(service.spec.selector).toEqual(labels);
     const [rule] = template.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution;
     expect(rule).toEqual({ topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: labels } });
@@ -220,14 +221,25 @@ interface ExternalEtcd {
   readonly keyFile: string;
 }
 
+test.each(['statefulset', 'without-volume'])('%s.yaml serves keys only within its namespace', (name) => {
+  const policy = (documents(`deploy/kubernetes/${name}.yaml`) as Resource[]).find(
+    ({ kind }) => kind === 'NetworkPolicy',
+  );
+  expect(policy).toHaveProperty('spec.ingress', [
+    { ports: [{ port: 2379 }, { port: 2380 }], from: [{ podSelector: { matchLabels: expect.any(Object) } }] },
+    { ports: [{ port: 2379 }], from: [{ podSelector: {} }] },
+    { ports: [{ port: 2381 }] },
+  ]);
+});
+
 test('the example without a volume restores from the backup that it writes', () => {
   const resources = documents('deploy/kubernetes/without-volume.yaml') as Resource[];
   const { spec } = resources.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
-  const { 'quorate/store': _store, ...labels } = spec.template.metadata.labels;
+  const { labels } = spec.template.metadata;
   const service = resources.find(({ kind }) => kind === 'Service') as Service;
   expect(spec).toMatchObject({
     replicas: 1,
-    selector: { matchLabels: labels },
+    selector: { matchLabels: { 'app.kubernetes.io/name': 'quorate-small' } },
     serviceName: service.metadata.name,
   });
   expect(service.spec.selector).toEqual(labels);

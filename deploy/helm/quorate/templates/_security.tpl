@@ -10,9 +10,23 @@
 {{ eq (include "quorate.peerMode" .) "plaintext" | ternary "http" "https" }}
 {{- end }}
 
+{{/* Not empty if a client needs a password or a certificate. */}}
+{{- define "quorate.authenticates" -}}
+{{ if or (.Values.auth).secretName (and .Values.tls.secretName .Values.tls.requireClientCertificate) }}true{{ end }}
+{{- end }}
+
+{{/* Who may reach the client port. Empty if the user must choose. */}}
+{{- define "quorate.clients" -}}
+{{- $policy := .Values.networkPolicy | default dict }}
+{{- if $policy.clients }}{{ $policy.clients }}
+{{- else if $policy.clientsFrom }}listed
+{{- else if include "quorate.authenticates" . }}anyone
+{{- end }}
+{{- end }}
+
 {{/* Not empty if the peer port bypasses authentication. A member without a volume has that port on loopback. */}}
 {{- define "quorate.hasOpenPeerPort" -}}
-{{ if and (.Values.auth).secretName .Values.persistence.enabled (ne (include "quorate.peerMode" .) "mutual") }}true{{ end }}
+{{ if and (include "quorate.authenticates" .) .Values.persistence.enabled (ne (include "quorate.peerMode" .) "mutual") }}true{{ end }}
 {{- end }}
 
 {{- define "quorate.tlsFiles" -}}
@@ -38,6 +52,13 @@
 - --peer-key-file=/etc/quorate/{{ $dir }}/{{ $files.key }}
 - --peer-trusted-ca-file=/etc/quorate/{{ $dir }}/{{ $files.ca }}
 - --peer-client-cert-auth
+{{- /*
+The CA may also issue the applications' certificates. The members share theirs, so it is valid for the first pod's name.
+The user's own rule replaces this one, because the server refuses two. A separate client certificate may lack the name.
+*/}}
+{{- if not (regexMatch "(?i)peer.(cert.allowed|client.cert.file)" (toJson (list .Values.extraArgs .Values.extraEnv))) }}
+- --peer-cert-allowed-hostname={{ include "quorate.podHost" (list . (print (include "quorate.name" .) "-0")) }}
+{{- end }}
 {{- else if eq (include "quorate.peerMode" .) "auto" }}
 - --peer-auto-tls
 {{- end }}

@@ -1,5 +1,7 @@
-{{- if or (.Values.networkPolicy).enabled (include "quorate.hasOpenPeerPort" .) }}
-{{- $members := include "quorate.members" . -}}
+{{- $members := include "quorate.members" . }}
+{{- $policy := .Values.networkPolicy | default dict }}
+{{- $clients := include "quorate.clients" . -}}
+# It takes effect only if the cluster's network plugin enforces policies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -9,17 +11,24 @@ spec:
   podSelector: { matchLabels: {{ $members }} }
   policyTypes: [Ingress]
   ingress:
+    # A peer can replace all data.
     - ports: [{ port: 2379 }, { port: 2380 }]
       from:
         - podSelector: { matchLabels: {{ $members }} }
+    # The clients. Without `from`, this rule admits anyone.
     - ports: [{ port: 2379 }]
-      {{- with (.Values.networkPolicy).clientsFrom }}
+      {{- if ne $clients "anyone" }}
       from:
-        - podSelector: { matchLabels: { app.kubernetes.io/name: {{ include "quorate.name" $ }}.test } }
+        {{- if eq $clients "namespace" }}
+        - podSelector: {}
+        {{- else }}
+        - podSelector: { matchLabels: { app.kubernetes.io/name: {{ include "quorate.name" . }}.test } }
+        {{- end }}
+        {{- with $policy.clientsFrom }}
         {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- end }}
     - ports: [{ port: 2381 }]
-      {{- with (.Values.networkPolicy).metricsFrom }}
+      {{- with $policy.metricsFrom }}
       from: {{ toJson . }}
       {{- end }}
-{{- end }}

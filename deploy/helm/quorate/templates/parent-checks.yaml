@@ -17,7 +17,7 @@ protect the data or the access, unless our equivalent is set. Renders nothing.
   (list "auth.client.enableAuthentication" ($auth.client).enableAuthentication "tls.secretName and tls.requireClientCertificate" (and $tls.secretName $tls.requireClientCertificate))
   (list "auth.peer.secureTransport" ($auth.peer).secureTransport "tls.peer.mode=auto or mutual" (ne $peerMode "plaintext"))
   (list "auth.peer.enableAuthentication" ($auth.peer).enableAuthentication "tls.peer.mode=mutual" (eq $peerMode "mutual"))
-  (list "networkPolicy.allowExternal" (eq (toString $policy.allowExternal) "false") "networkPolicy.enabled and networkPolicy.clientsFrom" (and $policy.enabled $policy.clientsFrom))
+  (list "networkPolicy.allowExternal" (eq (toString $policy.allowExternal) "false") "networkPolicy.clients=namespace or networkPolicy.clientsFrom" (has (include "quorate.clients" .) (list "namespace" "listed")))
   (list "disasterRecovery.enabled" (.Values.disasterRecovery).enabled "backup.url" .Values.backup.url)
   (list "startFromSnapshot.enabled" (.Values.startFromSnapshot).enabled "existingCluster" .Values.existingCluster)
   (list "replicaCount" .Values.replicaCount "members to the same number" (eq (int .Values.replicaCount) (int .Values.members)))

@@ -2,6 +2,7 @@
 {{- $labels := include "quorate.labels" . }}
 {{- $scheme := include "quorate.scheme" . }}
 {{- $hasVolume := .Values.persistence.enabled }}
+{{- $folder := include "quorate.folderToCreate" . }}
 {{- $isAlone := eq (int .Values.members) 1 -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -42,6 +43,22 @@ spec:
       {{- include "quorate.pod" . | nindent 6 }}
       {{- with include "quorate.placement" . | trim }}
       {{- nindent 6 . }}
+      {{- end }}
+      {{- if $folder }}
+      initContainers:
+        # An empty bootstrap record proves a first install. Later, a missing folder is a lost backup. The image has no shell.
+        - name: create-backup-folder
+          command:
+            - node
+            - --eval
+            - |
+              const hasRun = fs.readdirSync('.').some((name) => !name.startsWith('..'));
+              // The member decides whether it can start without the folder.
+              if (!hasRun) fs.promises.mkdir(process.argv[1], { recursive: true, mode: 0o700 }).catch(console.error);
+            - {{ quote $folder }}
+          workingDir: /etc/quorate/bootstrap
+          {{- include "quorate.container" . | nindent 10 }}
+            - { name: quorate-bootstrap, mountPath: /etc/quorate/bootstrap, readOnly: true }
       {{- end }}
       containers:
         - name: quorate
@@ -117,6 +134,10 @@ spec:
       {{- with include "quorate.volumes" . | trim }}
       volumes:
         {{- nindent 8 . }}
+        {{- if $folder }}
+        # A member with data starts without the record.
+        - { name: quorate-bootstrap, configMap: { name: {{ $name }}-bootstrap, optional: true } }
+        {{- end }}
       {{- end }}
   {{- if $hasVolume }}
   volumeClaimTemplates:
