@@ -20,6 +20,7 @@ const EXTENDED = [
   'faults/every-fault',
   'faults/memory',
   'integration/api/huge-range',
+  'integration/backup/outage',
   'integration/cluster-commands/at-once',
   'integration/cluster-commands/configure',
   'integration/cluster-commands/etcd',

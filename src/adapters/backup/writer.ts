@@ -1,7 +1,7 @@
 /**
  * The continuous backup writer. While its member leads, it uploads periodic snapshots and, every interval, the newly
- * committed entries. No request waits for it. If the destination is slow or down, the backlog stays in the WAL. If the
- * WAL has been purged past the end of the backup, the backup has a gap and continues with a new snapshot.
+ * committed entries. No request waits for it. If the destination is slow or down, the backlog stays in the WAL
+ * (backlog-hold.ts). If it has outgrown its bound there, the backup has a gap and continues with a new snapshot.
  *
  * Two members may both believe that they lead, for example after one has stalled. That is safe: both write committed
  * entries of the same log, object names state the index range, and no object is ever overwritten.
@@ -26,7 +26,9 @@ import { generationText, objectText, type RestorePoint } from './names.ts';
 import { originText, type Origin } from './origin.ts';
 import { writerRecordText } from './writer-record.ts';
 import { PositionFinder, type BackupPosition } from './position.ts';
+import { BackupProgress } from './progress.ts';
 import { RecentEntries } from './recent-entries.ts';
+import { Waypoints } from './waypoints.ts';
 
 export interface BackupSettings {
   /** Interval between checks for newly committed entries. */
@@ -48,6 +50,8 @@ export interface BackupWriterDeps {
   /** keyId() of the archive's encryption key. */
   readonly keyId: string;
   readonly archive: Archive;
+  /** A listing on which no write follows. Default: the archive's. */
+  readonly peek?: Archive['list'];
   readonly member: BackedUpMember;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -71,6 +75,7 @@ export class BackupWriter {
   readonly #recent: RecentEntries;
   readonly #stopping = new AbortController();
   readonly #lag = new BackupLag();
+  readonly #waypoints = new Waypoints();
   readonly #finder: PositionFinder;
   readonly #attempts: Attempts;
   readonly #tasks: Record<'log' | 'removal' | 'snapshot' | 'merge' | 'idle' | 'origin', RetryState>;
@@ -92,6 +97,7 @@ export class BackupWriter {
   /** The names of objects that were found damaged. */
   readonly #damaged: string[] = [];
   #isListingIncomplete = false;
+  readonly progress: BackupProgress;
   /** Counters since the process started. */
   readonly totals = { failures: 0, bytes: 0, snapshots: 0, clockJumps: 0, damagedObjects: 0, losses: 0 };
 
@@ -100,6 +106,13 @@ export class BackupWriter {
     this.#deps = deps;
     this.#recent = new RecentEntries(deps.member.bufferBytesMax);
     this.#finder = new PositionFinder({ ...deps, randomTag, stopping: this.#stopping.signal });
+    const list = deps.peek ?? ((signal) => deps.archive.list(signal));
+    this.progress = new BackupProgress({
+      ...deps,
+      list,
+      stopping: this.#stopping.signal,
+      ownEnd: () => this.#position?.end,
+    });
     const attempts = new Attempts({
       clock,
       logger,
@@ -136,6 +149,7 @@ export class BackupWriter {
     }
     this.#lastSeen = entry;
     this.#recent.applied(entry);
+    this.#waypoints.applied(entry);
   }
 
   /** Uploads the remaining entries, within `finishMs` or STOP_MS. Call after the member has stopped serving clients. */
@@ -312,8 +326,10 @@ export class BackupWriter {
     const { clock, member } = this.#deps;
     return this.#withRestorePoint(position, async (end) => {
       const [startMs, commitIndex = 0] = [clock.monotonicMs(), member.leaderCommitIndex];
-      const after = position.end as RestorePoint;
-      if (end.index > after.index) await this.#createLog(position, after, end);
+      for (const point of this.#waypoints.plan(position.end as RestorePoint, end)) {
+        await this.#createLog(position, position.end as RestorePoint, point);
+        if (position.end !== point) break;
+      }
       if (position.base !== undefined && !this.#isListingIncomplete) this.#lag.reached(end.index, commitIndex, startMs);
     });
   }

@@ -76,6 +76,7 @@ export async function openBackup(
       keyId: id,
       origin: readOrigin(config),
       archive: staleCheck === undefined ? archive : withCheckedListing(archive, staleCheck),
+      peek: (signal) => archive.list(signal),
       member,
       clock,
       logger: writerLogger,

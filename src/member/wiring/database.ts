@@ -4,6 +4,7 @@ import { AlarmType } from '#core/gen/rpc.ts';
 import { storedStorageVersion } from '#core/membership/versions.ts';
 import type { CopyCheck } from '#core/mvcc/backend.ts';
 import type { Integrity } from '#server/integrity/integrity.ts';
+import { BacklogHold } from '#server/state/backlog-hold.ts';
 import { Compactor } from '#server/state/compactor.ts';
 import { RevisionHolds } from '#server/state/revision-holds.ts';
 import { streamSnapshot } from '#server/state/worker-snapshot.ts';
@@ -157,6 +158,23 @@ export function makeWalTrimmer(
     compactor: consensus.logCompactor,
     flusher,
     backedUpIndex: () => (backup !== undefined && consensus.node.isLeader ? (backup.written?.index ?? 0) : Infinity),
+  });
+}
+
+export function makeBacklogHold(
+  { deps, state, consensus, services: { volumes } }: EarlierSteps,
+  backup: BackupWriter | undefined,
+): BacklogHold | undefined {
+  if (volumes === undefined || backup === undefined) return undefined;
+  return new BacklogHold({
+    clock: deps.clock,
+    logger: deps.logger.child('disk'),
+    quotaBytes: deps.config.quotaBytes,
+    volumes,
+    log: state.log,
+    storedIndex: state.applied.index,
+    backup: backup.progress,
+    isLeader: () => consensus.node.isLeader,
   });
 }
 

@@ -22,6 +22,7 @@ import type { Server, ServerCore } from '#server/core.ts';
 import type { SlowDiskDetector } from '#server/disk/slow-disk-detector.ts';
 import { withdrawOnDeletedWal } from '#server/disk/deleted-wal.ts';
 import { StallFailover } from '#server/disk/stall-failover.ts';
+import type { BacklogHold } from '#server/state/backlog-hold.ts';
 import type { Flusher } from '#server/state/flusher.ts';
 import type { WalTrimmer } from '#server/state/wal-trimmer.ts';
 import type { Integrity } from '#server/integrity/integrity.ts';
@@ -38,7 +39,7 @@ import { nodeAuthPlatform, type AuthPlatform } from './auth.ts';
 import { backedUpMember } from './backed-up-member.ts';
 import { compareOnce, isKnownWhole, joinedByLog } from '../bootstrap/compared-data.ts';
 import { makeConsensus, type Consensus } from './consensus.ts';
-import { autoDefragment, makeDatabase, makeWalTrimmer, type Database } from './database.ts';
+import { autoDefragment, makeBacklogHold, makeDatabase, makeWalTrimmer, type Database } from './database.ts';
 import { makeEntryHandler } from './entry-handler.ts';
 import { FollowedVersion } from './followed-version.ts';
 import { makeIntegrity } from './integrity.ts';
@@ -73,6 +74,7 @@ export class LocalMember {
   readonly #entryHandler: EntryHandler;
   readonly #failover: StallFailover;
   readonly #walTrimmer: WalTrimmer | undefined;
+  readonly #backlogHold: BacklogHold | undefined;
   readonly #scope: Scope;
   /** Only stop() sets it. A failed start must not erase the record of earlier abnormal exits. */
   #isStopRequested = false;
@@ -113,6 +115,7 @@ export class LocalMember {
     this.#database = database;
     this.backup = deps.backup?.(backedUpMember(this, consensus, memoryOf(deps.platform).backupBufferBytes));
     this.#walTrimmer = makeWalTrimmer(made, database.flusher, this.backup);
+    this.#backlogHold = makeBacklogHold(made, this.backup);
     this.#ownComponents();
     version.changed();
   }
@@ -191,6 +194,7 @@ export class LocalMember {
     const { service, partners, installer } = this.#exchange;
     const { signal } = this.#scope;
     signal.throwIfAborted();
+    this.#backlogHold?.start();
     applyLoop.start({ ...this.#entryHandler, onEntry: this.#entryObserver() });
     if (awaited !== undefined) membership.meet(contacts);
     transport.start(service);
@@ -291,7 +295,14 @@ export class LocalMember {
 
     // These stop first. Leases, which clients can no longer renew, must not expire while the backup finishes.
     scope.defer(() => void (verified = integrity.stop()));
-    scope.own(this.#failover, server.disk, background, this.#walTrimmer, this.#database.snapshotSpace);
+    scope.own(
+      this.#failover,
+      server.disk,
+      background,
+      this.#walTrimmer,
+      this.#backlogHold,
+      this.#database.snapshotSpace,
+    );
   }
 
   /** Resolves when the entries that were committed before the start are applied. */

@@ -32,8 +32,19 @@ export interface LogUsage {
   /** Totals since the log was opened. */
   readonly writtenBytes: number;
   readonly deletedBytes: number;
-  /** The size of the segments that neither the newest mark nor a hold needs. */
+  /** The size of the segments that neither the newest mark nor hold() needs. */
   readonly trimmableBytes: number;
+  /** The size of the segments that release() would have deleted but for holdBacklog(). */
+  readonly backlogBytes: number;
+}
+
+export interface Backlog {
+  /** The first entry to keep. */
+  readonly index: number;
+  /** The limit of LogUsage.backlogBytes. Beyond it, the oldest segments are deleted. */
+  readonly bytesMax: number;
+  /** Receives the last index of each segment that is deleted for that reason. */
+  readonly onOverflow: (lastIndex: number) => void;
 }
 
 export interface DurableLog {
@@ -84,6 +95,12 @@ export interface DurableLog {
    * number of retained segments is bounded. `undefined` ends the hold.
    */
   hold(index: number | undefined): void;
+
+  /**
+   * Retains the segments that the backup needs despite release(), but not despite trim(). Replaces the previous call, and
+   * deletes what only that one retained.
+   */
+  holdBacklog(backlog: Backlog): void;
 
   /**
    * Reads committed entries after `index` that are no longer in memory. Throws if they have been deleted. The reader

@@ -27,6 +27,11 @@ const MARGIN_BYTES_MAX = 32 * 1024 ** 2;
 const MARGIN_MS = 1000;
 /** Free pages spare the WAL a trim only if their runs would hold a request of the default size limit. */
 const LARGE_VALUE_BYTES = 1.5 * 1024 ** 2;
+/**
+ * The backup's backlog leaves this share of the volume free. By default, the kubelet evicts pods below 10%, or below 15%
+ * if the images share the file system.
+ */
+const BACKLOG_FREE_SHARE = 1 / 5;
 /** A small database has few pages to reuse, so the headroom is at most this share of its file. */
 const HEADROOM_FILE_SHARE = 1 / 4;
 /**
@@ -137,6 +142,18 @@ export class VolumeGuard {
     const creditBytes = Math.min(this.#creditBytes(valueBytes), this.#deletionBytes + this.#headroomBytes / 2);
     // A rejected commit is no evidence: the disk may be broken, and the repair would need the WAL.
     return this.marginBytes + this.#headroomBytes + this.#deletionBytes - creditBytes - this.#spareOf(this.#database);
+  }
+
+  /**
+   * How much the WAL may still grow for the backup. Negative if it must shrink. It leaves space for one copy of the
+   * database, so that the backlog prevents no defragmentation or snapshot.
+   */
+  get backlogSpaceBytes(): number {
+    this.#sample();
+    const { freeBytes, totalBytes } = this.#wal ?? this.#database;
+    if (totalBytes === Infinity) return Infinity;
+    const needsCopy = this.#wal === undefined && this.#database.hasCopy !== true;
+    return freeBytes - BACKLOG_FREE_SHARE * totalBytes - (needsCopy ? this.#deps.fileBytes() : 0);
   }
 
   /** With fewer available bytes, writes are about to be refused. It covers the time that freeing space takes. */

@@ -5,7 +5,7 @@
  * as N full segments would. The newest file is never deleted, nor one that a restart from the newest mark needs.
  */
 import { codeOf } from '#core/base/thrown.ts';
-import type { LogUsage } from '#server/raft/durable-log.ts';
+import type { Backlog, LogUsage } from '#server/raft/durable-log.ts';
 import { SEGMENT_BYTES, type SegmentName } from './format.ts';
 import { segmentOf } from './recovery.ts';
 import { WAL_FILES_MAX, type WalOptions } from './wal-options.ts';
@@ -38,6 +38,9 @@ export class SegmentList {
   readonly #names: SegmentName[];
   /** The size of each file but the newest. */
   readonly #sizes: number[];
+  #backlog: Backlog | undefined;
+  /** The argument of the last release(). */
+  #releasedIndex: number | undefined;
   #deletedBytes = 0;
   #isDeleting = false;
 
@@ -61,8 +64,8 @@ export class SegmentList {
   }
 
   usage(): Omit<LogUsage, 'writtenBytes'> {
-    const trimmable = this.#sizes.slice(0, this.#unneeded(Infinity));
-    return { deletedBytes: this.#deletedBytes, trimmableBytes: trimmable.reduce((sum, bytes) => sum + bytes, 0) };
+    const trimmableBytes = sum(this.#sizes.slice(0, this.#unneeded(Infinity)));
+    return { deletedBytes: this.#deletedBytes, trimmableBytes, backlogBytes: this.#backlogBytes() };
   }
 
   /** `previousBytes`: the size at which the file before it has ended. */
@@ -78,13 +81,38 @@ export class SegmentList {
 
   /** See DurableLog.release. */
   release(index: number): void {
-    this.#delete({ index, isWanted: () => this.#beyond(this.#options.filesMax ?? WAL_FILES_MAX) > 0 });
+    this.#releasedIndex = index;
+    const onDeleted = (lastIndex: number): void => {
+      if (this.#backlog !== undefined && lastIndex >= this.#backlog.index) this.#backlog.onOverflow(lastIndex);
+    };
+    const isHeld = (): boolean => this.#beforeBacklog() === 0 && this.#backlogBytes() <= (this.#backlog?.bytesMax ?? 0);
+    this.#delete({ index, isWanted: () => this.#released() > 0 && !isHeld(), onDeleted });
+  }
+
+  /** See DurableLog.holdBacklog. */
+  holdBacklog(backlog: Backlog): void {
+    this.#backlog = backlog;
+    if (this.#releasedIndex !== undefined) this.release(this.#releasedIndex);
   }
 
   /** See DurableLog.trim. */
   trim(index: number, bytes: number, onDeleted: (lastIndex: number) => void): void {
     const goalBytes = this.#deletedBytes + bytes;
     this.#delete({ index, isWanted: () => this.#deletedBytes < goalBytes, onDeleted });
+  }
+
+  /** How many of the oldest files the last release() allows to delete. */
+  #released(): number {
+    return Math.min(this.#unneeded(this.#releasedIndex ?? -1), this.#beyond(this.#options.filesMax ?? WAL_FILES_MAX));
+  }
+
+  /** How many of the oldest files the backup does not need. */
+  #beforeBacklog(): number {
+    return this.#backlog === undefined ? Infinity : Math.max(0, segmentOf(this.#names, this.#backlog.index));
+  }
+
+  #backlogBytes(): number {
+    return sum(this.#sizes.slice(this.#beforeBacklog(), this.#released()));
   }
 
   /** How many of the oldest files exceed a limit of `filesMax`. */
@@ -122,6 +150,8 @@ export class SegmentList {
         if (this.#isDeleting) return;
       } else {
         logger.warn('failed to delete a WAL file', { dir, error: String(error) });
+        // Otherwise each holdBacklog() would try again.
+        this.#releasedIndex = undefined;
       }
       fs.syncDirAsync(dir, (syncError) => {
         if (syncError !== undefined) logger.warn('failed to sync the WAL directory', { dir, error: syncError.message });
@@ -129,4 +159,8 @@ export class SegmentList {
       this.#owner.onIdle();
     });
   }
+}
+
+function sum(sizes: readonly number[]): number {
+  return sizes.reduce((total, bytes) => total + bytes, 0);
 }

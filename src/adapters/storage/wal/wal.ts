@@ -3,6 +3,7 @@ import { encodeHardState, type EntryInit, type HardState } from '#core/gen/raftp
 import { encodeSnapshot } from '#core/gen/walpb.ts';
 import type {
   AppendMode,
+  Backlog,
   DurableLog,
   EntryReader,
   LogDone,
@@ -180,6 +181,10 @@ export class Wal implements DurableLog {
 
   hold(index: number | undefined): void {
     this.#segments.heldIndex = index ?? Infinity;
+  }
+
+  holdBacklog(backlog: Backlog): void {
+    this.#segments.holdBacklog(backlog);
   }
 
   read(index: number): EntryReader {

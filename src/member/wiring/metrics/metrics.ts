@@ -11,6 +11,7 @@ import type { Server } from '#server/core.ts';
 import type { SlowDiskDetector } from '#server/disk/slow-disk-detector.ts';
 import { DISK_WRITERS } from '#server/disk/stall-detector.ts';
 import type { WatchHub } from '#core/watch/watch-hub.ts';
+import type { DurableLog } from '#server/raft/durable-log.ts';
 import { CellsByKind, operationName } from './request-durations.ts';
 
 /** The components of a member that keep their own counters. */
@@ -19,6 +20,9 @@ export interface CountingMember {
   readonly hub: WatchHub;
   readonly clusterApi: ClusterApi;
   readonly slowDisk: SlowDiskDetector;
+  readonly state: { readonly log: Pick<DurableLog, 'usage'> };
+  /** undefined without a backup. */
+  readonly backup: object | undefined;
 }
 
 export interface MetricLabels {
@@ -30,7 +34,7 @@ export interface MetricLabels {
 export function collectServerMetrics(
   registry: MetricRegistry,
   metrics: EtcdMetrics,
-  { server: member, hub, clusterApi, slowDisk }: CountingMember,
+  { server: member, hub, clusterApi, slowDisk, state, backup }: CountingMember,
   labels: MetricLabels,
 ): void {
   const { limits, memberId, auth } = member;
@@ -54,6 +58,10 @@ export function collectServerMetrics(
   collectDiskHealth(registry, member, slowDisk);
   collectAdmission(registry, member);
   observeRequests(metrics, member, clusterApi);
+  if (backup === undefined) return;
+  registry
+    .gauge('quorate_backup_backlog_bytes', 'The WAL beyond --max-wals that is kept for the backup.')
+    .collect(() => state.log.usage().backlogBytes);
 }
 
 function showFeatureGates({ server }: EtcdMetrics, gates: FeatureGates): void {

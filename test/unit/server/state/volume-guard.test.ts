@@ -222,3 +222,16 @@ test('a write right after a defragmentation is not held to the headroom of the f
 test("no temporary file takes the space of a defragmentation's copy", () => {
   expect(setUp({ freeBytes: 900 * MIB, totalBytes: 1000 * MIB, hasCopy: true }).guard.spillBytesMax).toBe(0);
 });
+
+test("the backup's backlog leaves 20% of the volume free, and space for a copy of the database", () => {
+  const space = { freeBytes: 500 * MIB, totalBytes: 1000 * MIB, device: 1 };
+  const backlogMib = (...spaces: (VolumeSpace | undefined)[]): number => {
+    const { state, guard } = setUp(...spaces);
+    state.fileBytes = 100 * MIB;
+    return guard.backlogSpaceBytes / MIB;
+  };
+  expect(backlogMib(space)).toBe(200);
+  expect(backlogMib({ ...space, freeBytes: 400 * MIB, hasCopy: true })).toBe(200);
+  expect(backlogMib(space, { ...space, freeBytes: 150 * MIB, device: 2 })).toBe(-50);
+  expect(backlogMib(undefined)).toBe(Infinity);
+});

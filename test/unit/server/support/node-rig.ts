@@ -44,6 +44,8 @@ class LoopClock extends ManualClock {
 export class HeldLog implements DurableLog {
   hold(): void {}
 
+  holdBacklog(): void {}
+
   read(): never {
     throw new Error('nothing is read from this log');
   }

@@ -3,7 +3,7 @@ import { encodeEntry, type EntryInit } from '#core/gen/raftpb.ts';
 import type { File, FileCreated } from '#core/ports/file-system.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { WriteProgress } from '#server/disk/write-progress.ts';
-import { segmentName } from '#adapters/storage/wal/format.ts';
+import { parseSegmentName, segmentName } from '#adapters/storage/wal/format.ts';
 import { createWal, openWal, walExists } from '#adapters/storage/wal/open.ts';
 import type { Wal } from '#adapters/storage/wal/wal.ts';
 import type { WalOptions } from '#adapters/storage/wal/wal-options.ts';
@@ -310,6 +310,28 @@ describe('WAL segments', () => {
       release(wal, 9);
       expect(names().length).toBe(4);
       expect(openWal(options(), undefined).log.start.index).toBe(9);
+    });
+
+    test("keeps the backup's backlog within its bound, and deletes it without another release", () => {
+      const wal = tenSegments(2);
+      const overflows: number[] = [];
+      const hold = (index: number, bytesMax: number): number | undefined => {
+        wal.holdBacklog({ index, bytesMax, onOverflow: (lastIndex) => overflows.push(lastIndex) });
+        loop.runAll();
+        return parseSegmentName(names()[0] ?? '')?.index;
+      };
+      hold(0, Infinity);
+      mark(wal, 10);
+      release(wal, 10);
+      expect(names()).toHaveLength(11);
+      expect([hold(3, Infinity), overflows]).toEqual([3, []]);
+      const { backlogBytes } = wal.usage();
+      expect([hold(3, backlogBytes), overflows]).toEqual([3, []]);
+      expect([hold(3, backlogBytes - 1), overflows]).toEqual([4, [3]]);
+      wal.trim(10, 1, () => {});
+      loop.runAll();
+      expect(hold(3, Infinity)).toBe(5);
+      expect([hold(11, Infinity), wal.usage().backlogBytes, overflows]).toEqual([10, 0, [3]]);
     });
 
     /** As tenSegments(), but each ends early, at a little over a quarter of the full size. */
