@@ -21,7 +21,7 @@ A flag with **no effect** is accepted, and a non-default value is logged once. T
 
 ## The configuration file
 
-\`--config-file\` (or \`ETCD_CONFIG_FILE\`) names a YAML or JSON file. **All other flags and \`ETCD_\` variables are then ignored.** The shipped unit reads
+\`--config-file\` (or \`ETCD_CONFIG_FILE\`) names a YAML or JSON file. As in etcd, etcd's flags and variables are then ignored. One of quorate's own fails the start, unless the file agrees; \`--container-defaults\` is ignored. The shipped unit reads
 \`/etc/quorate/quorate.yaml\` ([example](../deploy/systemd/quorate.yaml)); restart the member after a change.
 
 \`\`\`yaml

@@ -70,17 +70,18 @@ else if (command.kind === 'error') fail(command.line, command.exitCode);
 else await run({ ...command.config, isRepairRestart: repairRestart.hasRestarted }, command.warnings);
 
 async function readCommand(): Promise<CommandLine> {
-  const parse = (env: NodeJS.ProcessEnv): CommandLine => parseCommandLine(args, env, readConfigFile, mayHaveWal);
+  const parse = (env: NodeJS.ProcessEnv): CommandLine =>
+    parseCommandLine(args, env, (path) => readConfigFile(path, env), mayHaveWal);
   // Set by the Dockerfile.
   const target = process.env['QUORATE_IMAGE_TARGET'];
   return target ? (await import('./entry/image/start.ts')).commandInImage(target, args, parse) : parse(process.env);
 }
 
-function readConfigFile(path: string): Uint8Array {
+function readConfigFile(path: string, env: NodeJS.ProcessEnv): Uint8Array {
   // By the time of a later start, this member has a WAL.
   const hasWal = (): boolean => true;
   const loaded = repairRestart.readConfigFile(path);
-  configFile = { path, loaded, parse: (content) => parseCommandLine(args, process.env, () => content, hasWal) };
+  configFile = { path, loaded, parse: (content) => parseCommandLine(args, env, () => content, hasWal) };
   return loaded;
 }
 

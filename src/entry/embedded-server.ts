@@ -12,6 +12,7 @@ import { parseCommandLine } from '#adapters/config/command-line.ts';
 import { runServer, type RunningServer } from '../embed.ts';
 import { createLogger } from '#adapters/observability/logger.ts';
 import type * as api from '../public-api.ts';
+import { checkOptionNames } from './option-names.ts';
 import { storedPeerUrls } from './stored-peer-urls.ts';
 
 const HOST = '127.0.0.1';
@@ -20,16 +21,8 @@ const PORT_TRIES = 5;
 
 type FlagValues = Readonly<Record<string, string | number | boolean>>;
 
-const OPTION_NAMES = Object.keys({
-  members: true,
-  dataDir: true,
-  port: true,
-  flags: true,
-  onLog: true,
-} satisfies Record<keyof api.ServerOptions, true>);
-
 export const startServer: typeof api.startServer = async (options = {}) => {
-  warnOfUnknownOptions(options);
+  checkOptionNames(options);
   const { members: count = 1, dataDir } = options;
   if (!Number.isInteger(count) || count < 1) throw new Error(`members: ${count} is not a positive integer`);
   const dir = dataDir ?? mkdtempSync(join(tmpdir(), 'quorate-'));
@@ -43,17 +36,6 @@ export const startServer: typeof api.startServer = async (options = {}) => {
     throw error;
   }
 };
-
-/** A process warning, because there is no log without `onLog`. Not an error: earlier releases accepted any option. */
-function warnOfUnknownOptions(options: api.ServerOptions): void {
-  for (const name of Object.keys(options)) {
-    if (OPTION_NAMES.includes(name)) continue;
-    process.emitWarning(
-      `quorate: startServer() ignores the unknown option '${name}'; its options are ${OPTION_NAMES.join(', ')}`,
-      { code: 'QUORATE_UNKNOWN_OPTION' },
-    );
-  }
-}
 
 /** If it rejects, no member is running. */
 async function startMembers(options: api.ServerOptions, dir: string): Promise<EmbeddedMember[]> {

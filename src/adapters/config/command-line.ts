@@ -1,4 +1,5 @@
 /** Turns flags, environment variables and the configuration file into a ServerConfig, help text or an error. */
+import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '#core/base/thrown.ts';
 import { buildConfig, directories } from './build-config.ts';
 import { ConfigError, NO_BREAK_HINT, NO_BREAK_SPACE } from './config-error.ts';
@@ -7,7 +8,7 @@ import type { ConfigWarning } from './config-warning.ts';
 import { applyEnvironment, type Environment, variableOf } from './environment.ts';
 import { type Flags, parseFlags } from './flags.ts';
 import { helpText } from './help.ts';
-import type { OptionName } from './options.ts';
+import { isOwnOption, type OptionName, optionNames } from './options.ts';
 import { type OptionValues, parseSetting } from './option-values.ts';
 import type { ServerConfig } from './server-config.ts';
 import { decodeText } from './text-encoding.ts';
@@ -71,11 +72,37 @@ function dropOldDiscovery(values: OptionValues, memberExists: (walDir: string) =
 
 function readSource(flags: Flags, env: Environment, readFile: ReadFile): Source {
   const path = flags.values.get('config-file') || (env[variableOf('config-file')] ?? '');
-  if (path !== '') return { ...parseConfigFile(path, readText(path, readFile)), fromFile: true };
+  if (path !== '') {
+    const file = parseConfigFile(path, readText(path, readFile));
+    refuseIgnored(flags, env, file.values, path);
+    return { ...file, fromFile: true };
+  }
   const { values } = flags;
   const warnings = applyEnvironment(env, flags);
   if (values.get('container-defaults')) applyContainerDefaults(values);
   return { values, fromFile: false, warnings };
+}
+
+/**
+ * Starts that were written for etcd rely on the file's precedence over etcd's options. One of quorate's own, such as a
+ * password or a backup, was added on purpose. --container-defaults is the image's default command.
+ */
+function refuseIgnored(flags: Flags, env: Environment, file: OptionValues, path: string): void {
+  for (const [alias, { name, spec }] of optionNames()) {
+    if (!isOwnOption(name) || name === 'container-defaults') continue;
+    const variable = variableOf(alias);
+    const text = env[variable];
+    const given = [
+      ...(flags.names.has(alias) ? [{ source: `--${alias}`, value: flags.values.get(name) }] : []),
+      ...(text ? [{ source: variable, value: parseSetting(alias, text, variable).value }] : []),
+    ];
+    const ignored = given.find(({ value }) => !isDeepStrictEqual(value, file.get(name)));
+    if (ignored === undefined) continue;
+    const key = (spec.fileKey ?? name).replaceAll('/', '.');
+    throw new ConfigError(
+      `${ignored.source} has no effect beside --config-file: set ${key} in ${path}, or remove ${ignored.source}`,
+    );
+  }
 }
 
 /** An explicit --listen-client-urls still requires --advertise-client-urls, so the latter gets no default then. */

@@ -1,4 +1,5 @@
 /** The command table. --help, the dispatch in src/tools/cli and the suggestion for a mistyped command all read it. */
+import { nearestName } from './nearest-name.ts';
 
 interface Command {
   /** What follows the name in --help. */
@@ -85,32 +86,7 @@ export function withoutProgram(argv: readonly string[]): readonly string[] {
 
 /** The error message for an unknown command. It begins like etcd's. */
 export function unknownCommand(word: string): string {
-  const nearest = nearestCommand(word.toLowerCase());
+  const nearest = nearestName(word.toLowerCase(), Object.keys(COMMANDS));
   const hint = nearest === undefined ? '' : `did you mean 'quorate ${nearest}'? Otherwise `;
   return `'${word}' is not a valid flag or command: ${hint}see 'quorate --help'`;
-}
-
-const EDITS_MAX = 2;
-
-function nearestCommand(word: string): string | undefined {
-  const [nearest] = Object.keys(COMMANDS)
-    .filter((name) => Math.abs(name.length - word.length) <= EDITS_MAX)
-    .map((name) => ({ name, edits: editDistance(word, name) }))
-    .filter(({ edits }) => edits <= EDITS_MAX && edits < word.length)
-    .sort((a, b) => a.edits - b.edits);
-  return nearest?.name;
-}
-
-/** Levenshtein distance. */
-function editDistance(a: string, b: string): number {
-  let previous = Array.from({ length: b.length + 1 }, (_, j) => j);
-  for (let i = 0; i < a.length; i++) {
-    const row = [i + 1];
-    for (let j = 0; j < b.length; j++) {
-      const substitution = (previous[j] ?? 0) + (a[i] === b[j] ? 0 : 1);
-      row.push(Math.min(substitution, (previous[j + 1] ?? 0) + 1, (row[j] ?? 0) + 1));
-    }
-    previous = row;
-  }
-  return previous[b.length] ?? 0;
 }

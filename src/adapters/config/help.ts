@@ -33,8 +33,9 @@ ${Object.entries(COMMANDS)
   .map(([name, { usage, description }]) => commandHelp(`${name} ${usage}`.trimEnd(), description))
   .join('\n')}
 Every flag can also be set by an environment variable: ETCD_ and its name in upper case, with _
-for -. With a configuration file (--config-file, YAML or JSON), all other flags and variables are
-ignored. docs/flags.md lists every flag, those of earlier releases too.
+for -. With a configuration file (--config-file, YAML or JSON), etcd's flags and variables are
+ignored, and quorate's own are refused. docs/flags.md lists every flag, those of earlier
+releases too.
 `;
 
 export function helpText(): string {

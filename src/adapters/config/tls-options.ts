@@ -6,6 +6,7 @@ import { ConfigError, invalidValue } from './config-error.ts';
 import type { ConfigWarning } from './config-warning.ts';
 import type { OptionValues } from './option-values.ts';
 import type { UrlAddress } from './url-address.ts';
+import { differsFromDefault } from './validate.ts';
 
 /** A side is undefined if it does not use TLS. */
 export interface TlsConfig {
@@ -56,6 +57,7 @@ export function readTlsConfig(values: OptionValues, dataDir: string): TlsConfig 
   const securePeer = peers.find(({ secure }) => secure);
   checkAllowed(values, CLIENT);
   checkAllowed(values, PEER);
+  if (clients.some(({ secure }) => secure)) checkAutoTls(values);
   const clientTls =
     secureClient === undefined ? undefined : settingsOf(values, CLIENT, secureClient, clients, dataDir, protocol);
   const dialsPeers = securePeer !== undefined || usesPeerTls(values);
@@ -80,12 +82,9 @@ function sideWarnings(values: OptionValues, side: Side, urls: readonly UrlAddres
   if (isAuto && hasFiles) {
     warnings.push({ message: `ignoring ${side.name} auto TLS since certs given`, fields: { flag: `--${side.auto}` } });
   }
-  if (isAuto && !hasFiles) {
-    for (const name of [side.certAuth, side.ca, side.crl, side.allowedCn, side.allowedHostname] as const) {
-      if (!values.isSet(name) || values.text(name) === '' || values.text(name) === 'false') continue;
-      const message = `ignoring a flag since --${side.auto} generates a self-signed certificate`;
-      warnings.push({ message, fields: { flag: `--${name}` } });
-    }
+  for (const flag of disabledByAutoTls(values, side)) {
+    const message = `ignoring a flag since --${side.auto} generates a self-signed certificate`;
+    warnings.push({ message, fields: { flag } });
   }
   for (const { text } of urls.filter(({ secure }) => !secure)) {
     const fields = { [`${side.name}-url`]: text };
@@ -98,6 +97,24 @@ function sideWarnings(values: OptionValues, side: Side, urls: readonly UrlAddres
     }
   }
   return warnings;
+}
+
+/** The flags that ask for a verification which auto TLS does not perform. */
+function disabledByAutoTls(values: OptionValues, side: Side): string[] {
+  if (!values.get(side.auto) || values.get(side.cert) !== '' || values.get(side.key) !== '') return [];
+  return [side.certAuth, side.ca, side.crl, side.allowedCn, side.allowedHostname]
+    .filter((name) => differsFromDefault(values, name))
+    .map((name) => `--${name}`);
+}
+
+/** Only for clients. The peers' automatic certificates could never pass, so their clusters run without verification. */
+function checkAutoTls(values: OptionValues): void {
+  const flags = disabledByAutoTls(values, CLIENT).join(' and ');
+  if (flags === '') return;
+  throw new ConfigError(
+    `--auto-tls verifies no client, so ${flags} would have no effect: give --cert-file and --key-file, ` +
+      `or remove ${flags} to serve every client`,
+  );
 }
 
 type Protocol = Pick<TlsSettings, 'versionMin' | 'versionMax' | 'ciphers'>;

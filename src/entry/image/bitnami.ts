@@ -4,7 +4,7 @@ import { messageOf } from '#core/base/thrown.ts';
 import type { Environment } from '#adapters/config/environment.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { Container } from './container.ts';
-import { BITNAMI_DATA_DIR, isOnVolume, overlookedData } from './data-paths.ts';
+import { BITNAMI_DATA_DIR, hasUnnamedDataDir, isOnVolume, overlookedData } from './data-paths.ts';
 
 export const PASSWORD = 'ETCD_ROOT_PASSWORD';
 export const ALLOW_NONE = 'ALLOW_NONE_AUTHENTICATION';
@@ -114,8 +114,7 @@ export function checkProtection(env: Environment, config: ServerConfig, containe
     );
   }
   // A configuration file without data-dir hides the entry point's default.
-  const isUnnamed = config.dataDir === `${config.name}.etcd`;
-  if (isUnnamed && isOnVolume(BITNAMI_DATA_DIR, container) && !isOnVolume(dataDir, container)) {
+  if (hasUnnamedDataDir(config) && isOnVolume(BITNAMI_DATA_DIR, container) && !isOnVolume(dataDir, container)) {
     throw new Error(
       `the data directory ${dataDir} is on no volume, but ${BITNAMI_DATA_DIR} is: make that the data directory, or unmount it`,
     );

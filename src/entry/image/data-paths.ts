@@ -31,8 +31,21 @@ export function overlookedData({ name, dataDir }: ServerConfig, container: Conta
   return defaultPaths(name, container).filter((path) => container.hasData(path));
 }
 
-export function overlookedDataWarnings(config: ServerConfig, container: Container): ConfigWarning[] {
-  return overlookedData(config, container).map((path) => ({
+export function hasUnnamedDataDir({ name, dataDir }: ServerConfig): boolean {
+  return dataDir === `${name}.etcd`;
+}
+
+/** Throws if a new store would hide another image's data. A directory that the operator has named only causes warnings. */
+export function checkOverlookedData(config: ServerConfig, container: Container): ConfigWarning[] {
+  const paths = overlookedData(config, container);
+  if (paths.length > 0 && hasUnnamedDataDir(config)) {
+    const own = resolve(container.workingDir, config.dataDir);
+    throw new Error(
+      `the data directory ${own} is empty, but ${paths.join(' and ')} has data: set ETCD_DATA_DIR (data-dir in a ` +
+        `configuration file) to ${paths.join(' or ')} to serve that data, or to ${own} for a new store`,
+    );
+  }
+  return paths.map((path) => ({
     message: 'creating a new store, although another directory has data',
     fields: { 'data-dir': config.dataDir, other: path, hint: `to serve that data, set ETCD_DATA_DIR=${path}` },
   }));

@@ -1,14 +1,12 @@
 /** Decides how each target of the image starts with settings that were written for another image. It changes nothing. */
 import { resolve } from 'node:path';
 import type { CommandLine } from '#adapters/config/command-line.ts';
-import type { ConfigWarning } from '#adapters/config/config-warning.ts';
 import { type Environment, variableOf } from '#adapters/config/environment.ts';
 import { parseFlags } from '#adapters/config/flags.ts';
 import type { OptionName } from '#adapters/config/options.ts';
-import type { ServerConfig } from '#adapters/config/server-config.ts';
 import * as bitnami from './bitnami.ts';
 import type { Container } from './container.ts';
-import { BITNAMI_DATA_DIR, findDataDir, overlookedDataWarnings } from './data-paths.ts';
+import { BITNAMI_DATA_DIR, checkOverlookedData, findDataDir } from './data-paths.ts';
 
 /** Parses the server's arguments together with these variables. */
 export type Parse = (env: Environment) => CommandLine;
@@ -53,22 +51,24 @@ export function planDropIn(
   const { config } = command;
   bitnami.checkProtection(env, config, container);
   return {
-    command: { ...command, warnings: [...command.warnings, ...overlookedDataWarnings(config, container)] },
+    command: { ...command, warnings: [...command.warnings, ...checkOverlookedData(config, container)] },
     env,
     isBitnami: hasVariables || resolve(container.workingDir, config.dataDir) === BITNAMI_DATA_DIR,
   };
 }
 
-/** For the other targets, which keep their defaults. */
-export function ignoredSettings(env: Environment, config: ServerConfig, container: Container): ConfigWarning[] {
+/** For the other targets, which keep their defaults. Throws an Error of one line if the member must not start. */
+export function planOtherTarget(env: Environment, parse: Parse, container: Container): CommandLine {
+  const command = parse(env);
+  if (command.kind !== 'run') return command;
   const { PASSWORD, ALLOW_NONE } = bitnami;
-  const demanding = [PASSWORD, `${PASSWORD}_FILE`, ...(bitnami.isYes(env[ALLOW_NONE]) ? [] : [ALLOW_NONE])];
-  const ignored = config.auth.rootPasswordFile === undefined ? demanding.filter((variable) => env[variable]) : [];
-  return [
-    ...ignored.map((variable) => ({
-      message: 'this variable does not turn authentication on',
-      fields: { 'environment-variable': variable, hint: "use --root-password-file, or the image's drop-in target" },
-    })),
-    ...overlookedDataWarnings(config, container),
-  ];
+  const demanding = [PASSWORD, ...(bitnami.isYes(env[ALLOW_NONE]) ? [] : [ALLOW_NONE])];
+  const ignored = demanding.filter((variable) => env[variable]).join(' and ');
+  if (ignored !== '' && command.config.auth.rootPasswordFile === undefined) {
+    throw new Error(
+      `${ignored} would not turn authentication on in this image: set --root-password-file (${PASSWORD}_FILE), ` +
+        `use the image's drop-in target, or remove ${ignored}`,
+    );
+  }
+  return { ...command, warnings: [...command.warnings, ...checkOverlookedData(command.config, container)] };
 }

@@ -15,23 +15,16 @@ import { DataDirectory, type DirectoryState } from '#member/bootstrap/directory/
 import { PASSWORD } from './bitnami.ts';
 import { thisContainer } from './container.ts';
 import { becomeOwner } from './owner.ts';
-import { ignoredSettings, type Parse, planDropIn } from './plan.ts';
+import { type Parse, planDropIn, planOtherTarget } from './plan.ts';
 
 /** `target`: the stage of the Dockerfile. */
 export async function commandInImage(target: string, args: readonly string[], parse: Parse): Promise<CommandLine> {
-  if (target === 'drop-in') {
-    return dropInCommand(args, parse).catch((error: unknown) => ({
-      kind: 'error',
-      line: messageOf(error),
-      exitCode: error instanceof ConfigError ? error.exitCode : 1,
-    }));
+  try {
+    if (target === 'drop-in') return await dropInCommand(args, parse);
+    return planOtherTarget(process.env, parse, thisContainer());
+  } catch (error) {
+    return { kind: 'error', line: messageOf(error), exitCode: error instanceof ConfigError ? error.exitCode : 1 };
   }
-  const command = parse(process.env);
-  if (command.kind !== 'run') return command;
-  return {
-    ...command,
-    warnings: [...command.warnings, ...ignoredSettings(process.env, command.config, thisContainer())],
-  };
 }
 
 async function dropInCommand(args: readonly string[], parse: Parse): Promise<CommandLine> {

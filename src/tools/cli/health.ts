@@ -84,7 +84,8 @@ function configOf(processDir: string): ServerConfig {
   const flags = withoutProgram(argumentsIn(commandLine, needsValue));
   const command = parseCommandLine(
     flags,
-    env,
+    // The drop-in image takes this variable for itself, also beside a configuration file.
+    { ...env, ETCD_ROOT_PASSWORD_FILE: undefined },
     (path) => readFileSync(resolvePath(join(processDir, 'cwd'), path)),
     () => true,
   );

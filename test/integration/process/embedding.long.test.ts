@@ -77,13 +77,25 @@ describe('an embedded server', () => {
     for (const { caller } of entries) expect(caller).toMatch(/^[a-z-]+$/);
   });
 
+  test.each([
+    ['datadir', "use 'dataDir'"],
+    ['data-dir', "use 'dataDir'"],
+    ['DATA_DIR', "use 'dataDir'"],
+    ['dataDri', "use 'dataDir'"],
+    ['directory', "use 'dataDir'"],
+    ['member', "use 'members'"],
+    ['rootPasswordFile', "use flags: { 'root-password-file'"],
+  ])('rejects the near miss %s', async (name, advice) => {
+    await expect(startServer({ [name]: 'x' })).rejects.toThrow(advice);
+  });
+
   test('warns about an unknown option, and starts', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     onTestFinished(() => warn.mockRestore());
-    const options = { member: 3, flags: {} };
+    const options = { host: 'localhost', flags: {} };
     await (await startServer(options)).stop();
     expect(warn.mock.calls).toEqual([
-      [expect.stringContaining("unknown option 'member'"), { code: 'QUORATE_UNKNOWN_OPTION' }],
+      [expect.stringContaining("unknown option 'host'"), { code: 'QUORATE_UNKNOWN_OPTION' }],
     ]);
   });
 

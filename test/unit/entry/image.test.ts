@@ -6,7 +6,7 @@ import { parseCommandLine, type CommandLine } from '#adapters/config/command-lin
 import type { Environment } from '#adapters/config/environment.ts';
 import type { Container } from '../../../src/entry/image/container.ts';
 import { askPeers, checkMix, mustJoin, type Peer } from '../../../src/entry/image/peers.ts';
-import { ignoredSettings, planDropIn } from '../../../src/entry/image/plan.ts';
+import { planDropIn, planOtherTarget } from '../../../src/entry/image/plan.ts';
 
 const BITNAMI = '/bitnami/etcd/data';
 const ETCD = '/var/lib/etcd/default.etcd';
@@ -63,6 +63,7 @@ describe('the drop-in target', () => {
     [{ env: { ETCD_DATA_DIR: '/d' }, data: [BITNAMI] }, `${BITNAMI} has data`],
     [{ env: { ETCD_CONFIG_FILE: YAML }, files: { [YAML]: 'name: a' }, data: [BITNAMI] }, `${BITNAMI} has data`],
     [{ env: { ETCD_CONFIG_FILE: YAML }, files: { [YAML]: 'name: a' }, mounts: ['/bitnami/etcd'] }, 'on no volume'],
+    [{ env: { ETCD_CONFIG_FILE: YAML }, files: { [YAML]: 'name: a' }, data: ['/a.etcd'] }, '/a.etcd has data'],
     [{ files: { [YAML]: '' } }, 'etcd.yaml exists'],
     [{ env: { ETCD_CFG_CLIENT_CERT_AUTH: 'true' } }, 'ETCD_CFG_CLIENT_CERT_AUTH'],
     [{ env: { ALLOW_NONE_AUTHENTICATION: 'no' } }, 'ALLOW_NONE_AUTHENTICATION'],
@@ -117,13 +118,33 @@ describe('the drop-in target', () => {
   });
 });
 
-test('the other targets warn of an ignored password, and of data beside a new store', () => {
-  const { config } = start({ args: ['--data-dir=/d'] });
-  expect(ignoredSettings({ ETCD_ROOT_PASSWORD: 'secret' }, config, containerOf({ data: [ETCD] }))).toMatchObject([
-    { fields: { 'environment-variable': 'ETCD_ROOT_PASSWORD' } },
-    { fields: { other: ETCD } },
-  ]);
-  expect(ignoredSettings({ ALLOW_NONE_AUTHENTICATION: 'yes' }, config, containerOf({ data: ['/d', ETCD] }))).toEqual(
-    [],
-  );
+describe('the other targets', () => {
+  const plan = (given: Given): CommandLine => {
+    const container = { ...containerOf(given), workingDir: '/var/lib/quorate' };
+    const parse = (env: Environment): CommandLine => parseCommandLine(given.args ?? [], env, () => 'name: default');
+    return planOtherTarget(given.env ?? {}, parse, container);
+  };
+
+  test.each<[Given, string]>([
+    [{ env: { ETCD_ROOT_PASSWORD: 'secret' } }, 'ETCD_ROOT_PASSWORD would not turn authentication on'],
+    [{ env: { ALLOW_NONE_AUTHENTICATION: 'no' } }, 'set --root-password-file'],
+    [{ data: [ETCD] }, `to ${ETCD} to serve that data, or to /var/lib/quorate/default.etcd for a new store`],
+    [{ args: ['--config-file=c'], data: [BITNAMI] }, `${BITNAMI} has data`],
+  ])('refuse %j', (given, message) => {
+    expect(() => plan(given)).toThrow(message);
+  });
+
+  test.each<Given>([
+    { env: { ALLOW_NONE_AUTHENTICATION: 'yes', ETCD_ROOT_PASSWORD: '' } },
+    { env: { ALLOW_NONE_AUTHENTICATION: 'no', ETCD_ROOT_PASSWORD_FILE: '/p' } },
+    { data: [ETCD, '/var/lib/quorate/default.etcd'] },
+    { env: { ETCD_DATA_DIR: ETCD }, data: [ETCD] },
+    { env: { ETCD_DATA_DIR: '/var/lib/quorate/default.etcd' }, data: [ETCD] },
+  ])('start with %j', (given) => {
+    expect(plan(given).kind).toBe('run');
+  });
+
+  test('warn of data beside a new store that the operator has named', () => {
+    expect(plan({ args: ['--data-dir=/d'], data: [ETCD] })).toMatchObject({ warnings: [{ fields: { other: ETCD } }] });
+  });
 });

@@ -217,7 +217,7 @@ export const MEMBER_OPTIONS = [
     default: '',
     support: 'supported',
     fileKey: null,
-    help: 'YAML or JSON file with the configuration; all other flags and variables are then ignored.',
+    help: "YAML or JSON file with the configuration; etcd's flags and variables are then ignored, and quorate's own refused.",
   },
   {
     name: 'version',

@@ -33,11 +33,31 @@ describe('a configuration file', () => {
     expect(fromFile(text).name).toBe('default'),
   );
 
-  test('overrides all other flags and environment variables', () => {
+  test("overrides etcd's flags and environment variables", () => {
     const env = { ETCD_NAME: 'e', ETCD_NOPE: 'x' };
     const flags = `--config-file=${FILE} --name=f --heartbeat-interval=50`;
     expect(config(flags, env, 'data-dir: d')).toMatchObject({ name: 'default', dataDir: 'd', heartbeatMs: 100 });
     expect(warnings(flags, env, 'data-dir: d')).toEqual([]);
+  });
+
+  test.each<[string, Record<string, string>, string]>([
+    [
+      '--root-password-file=p',
+      {},
+      '--root-password-file has no effect beside --config-file: set root-password-file in',
+    ],
+    ['', { ETCD_BACKUP_TO: 'file:///b' }, 'ETCD_BACKUP_TO has no effect beside --config-file: set backup-to in'],
+    ['--client-cert-allowed-cn=a', {}, 'set client-transport-security.allowed-cn in'],
+    ['--auto-repair', { ETCD_AUTO_REPAIR: 'false' }, 'ETCD_AUTO_REPAIR has no effect'],
+    ['--enable-ui=false', {}, '--enable-ui has no effect'],
+  ])("fails the start beside quorate's own option: %s %j", (flag, env, line) => {
+    expect(failure(`--config-file=${FILE} ${flag}`, env, 'enable-ui: true').line).toContain(line);
+  });
+
+  test("accepts quorate's own options if it agrees with them, and the image's default command", () => {
+    const env = { ETCD_CONFIG_FILE: FILE, ETCD_BACKUP_TO: '', ETCD_SCRUB_INTERVAL: '60m' };
+    const file = 'enable-ui: true\nscrub-interval: 1h';
+    expect(config('--container-defaults --enable-ui --auto-repair', env, file)).toEqual(fromFile(file));
   });
 
   test('does not suppress the error for an invalid flag', () => {

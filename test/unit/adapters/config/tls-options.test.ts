@@ -145,11 +145,30 @@ test('TLS flags that have no effect cause a warning', () => {
     'scheme is http or unix while --client-cert-auth is enabled; ignoring it for this URL',
   ]);
   expect(messages(`${CLIENT} ${PAIR} --auto-tls`)).toEqual(['ignoring client auto TLS since certs given']);
-  expect(messages(`${CLIENT} --auto-tls --client-cert-auth --trusted-ca-file=ca`)).toEqual([
-    'ignoring a flag since --auto-tls generates a self-signed certificate',
-    'ignoring a flag since --auto-tls generates a self-signed certificate',
+  expect(messages(`${PEER} --peer-auto-tls --peer-client-cert-auth --peer-trusted-ca-file=ca`)).toEqual([
+    'ignoring a flag since --peer-auto-tls generates a self-signed certificate',
+    'ignoring a flag since --peer-auto-tls generates a self-signed certificate',
   ]);
   expect(messages(PEER_PAIR)).toEqual(['scheme is http or unix while key and cert files are present; ignoring them']);
+});
+
+describe('--auto-tls', () => {
+  test.each([
+    '--client-cert-auth',
+    '--trusted-ca-file=ca',
+    '--client-crl-file=crl',
+    '--client-cert-allowed-cn=a',
+    '--client-cert-allowed-hostname=a',
+  ])('is refused with %s, but only where clients get its certificate', (flag) => {
+    expect(failure(`${CLIENT} --auto-tls ${flag}`).line).toContain(`remove ${flag.split('=')[0]} `);
+    expect(config(`${CLIENT} ${PAIR} --auto-tls ${flag}`).clientTls?.selfSigned).toBeUndefined();
+    expect(config(`--auto-tls ${flag}`).clientTls).toBeUndefined();
+  });
+
+  test('starts beside options that are switched off', () => {
+    const flags = `${CLIENT} --auto-tls --client-cert-auth=0 --trusted-ca-file=`;
+    expect(config(flags).clientTls?.selfSigned).toBeDefined();
+  });
 });
 
 describe('cipher suites', () => {
