@@ -1,7 +1,7 @@
 # The default target takes etcd's flags and variables, runs without privileges, and has no shell:
 #
 #   docker build -t quorate .
-#   docker run -p 2379:2379 -v quorate-data:/var/lib/quorate quorate
+#   docker run -p 127.0.0.1:2379:2379 -v quorate-data:/var/lib/quorate quorate
 #
 # The target drop-in replaces etcd's or Bitnami's image in an existing file (docs/containers.md):
 #

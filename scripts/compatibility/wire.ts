@@ -21,7 +21,8 @@ export const OVER_HTTP = `The JSON gateway, the health checks and the peer paths
   common name and authenticates by token.
 - Without TLS, etcd rejects non-gRPC requests over HTTP/2 with 415. quorate serves all paths over HTTP/2.
 - A failed stream's last line also has \`http_code\`.
-- quorate closes WebSockets with a reason, and also serves unary calls over them. It rejects origins that \`--cors\` does not list.
+- quorate closes WebSockets with a reason, and also serves unary calls over them.
+- quorate refuses requests and WebSockets from [foreign web pages](security.md#web-pages) with 403. etcd executes them, and \`--cors=*\` restores that.
 `;
 
 export const DISCOVERY = `- With \`--discovery-srv\` and no \`--peer-trusted-ca-file\`, peer certificates must be valid for the discovery domain at every start. etcd

@@ -122,9 +122,8 @@ function bounded(type: IntegerType, value: bigint): bigint {
   return value;
 }
 
-/** Where the default is *, empty text means the same. */
 function listFromText(spec: OptionSpec, text: string): string[] {
-  if (text === '') return spec.default === '*' ? ['*'] : [];
+  if (text === '') return [];
   const items = text.split(/[,\n]/).map((item) => item.trim());
   // Docker's --env-file, for one, keeps the quotes around a value.
   const quoted = items.find((item) => QUOTED.test(item));
@@ -144,7 +143,8 @@ function checkedItems({ words }: OptionSpec, items: string[]): string[] {
 }
 
 function origins(text: string): string[] {
-  if (text === '' || text === '*') return ['*'];
+  if (text === '') return [];
+  if (text === '*') return ['*'];
   return orProblem(() => parseUrlList(text)).map((url) => url.text);
 }
 

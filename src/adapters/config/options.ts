@@ -45,7 +45,7 @@ interface ValueByType {
   /** Milliseconds, with fractions. */
   duration: number;
   urls: readonly UrlAddress[];
-  /** As given, checked; empty means *. */
+  /** As given, checked. */
   origins: readonly string[];
   list: readonly string[];
   ignored: string;

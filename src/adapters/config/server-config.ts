@@ -56,9 +56,9 @@ export interface TracingConfig {
 export interface HttpAccess {
   /** The API as JSON. */
   readonly gateway: boolean;
-  /** Origins, or `*`. */
+  /** Origins, or `*`. Empty if the operator has made no choice. */
   readonly cors: readonly string[];
-  /** Host names, or `*`. */
+  /** Host names, or `*`. Empty likewise. */
   readonly hostWhitelist: readonly string[];
 }
 

@@ -4,6 +4,7 @@ import http, { type IncomingMessage, type ServerResponse } from 'node:http';
 import net, { type Server, type Socket } from 'node:net';
 import { AssertionError, must } from '#core/base/assert.ts';
 import { messageOf } from '#core/base/thrown.ts';
+import { mayBeBrowser, mayBeRebound } from '#core/base/web-pages.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { RequestQueue } from '#server/callers/request-queue.ts';
@@ -176,6 +177,7 @@ export class PeerServer {
     if (response.destroyed) return;
     const path = (request.url ?? '/').split('?', 1)[0] ?? '/';
     try {
+      refuseWebPage(request);
       for (const route of await this.#routes)
         if (await route(path, request, response)) return finish(request, response);
       respondError(response, 404, '404 page not found');
@@ -196,6 +198,13 @@ export class PeerServer {
       respondError(response, 500, 'Internal Server Error');
     }
   }
+}
+
+/** A page could otherwise pose as a member, in particular of a cluster on its visitor's machine. Throws HttpFailure. */
+function refuseWebPage({ headers, socket }: IncomingMessage): void {
+  const header = (name: string): string | undefined => headers[name]?.toString();
+  const isRebound = mayBeBrowser(header) && !('encrypted' in socket) && mayBeRebound(header);
+  if (headers.origin !== undefined || isRebound) throw new HttpFailure(403, 'the peer port serves no web page');
 }
 
 /** Closes the connection if the response ended before the request was fully read, instead of draining the body. */

@@ -3,6 +3,11 @@ export function plainAddress(address: string): string {
   return address.replace(/^::ffff:(?=\d+\.)/i, '');
 }
 
+/** `host`: a name, or an address without brackets. */
+export function isLoopback(host: string): boolean {
+  return /^(?:localhost|127\.[\d.]+|::1)$/i.test(host);
+}
+
 /** The remote address in Go's format; `@` for a Unix socket or a socket that no longer has an address. */
 export function remoteOf({
   remoteAddress,

@@ -6,6 +6,7 @@ import { descriptorLimit } from '#adapters/observability/process-metrics.ts';
 import type { LocalMember } from '../wiring/local-member.ts';
 import { redactUrl, redactUrlsIn } from '#core/base/redact-url.ts';
 import { findOption } from '#adapters/config/options.ts';
+import { whyNotRoot } from './root-only.ts';
 
 export function addDebugEndpoints(routes: Routes, member: LocalMember, withProfiles: boolean): void {
   const commandLine = (): readonly string[] => redactArguments(process.argv);
@@ -18,7 +19,7 @@ export function addDebugEndpoints(routes: Routes, member: LocalMember, withProfi
   routes.exact('/debug/vars', varsHandler(vars));
   if (!withProfiles) return;
   const load = async () => new (await import('#adapters/observability/inspector-profiler.ts')).InspectorProfiler();
-  addProfiles(routes, load, commandLine);
+  addProfiles(routes, { load, commandLine, whyNotRoot: (authorization) => whyNotRoot(member, authorization) });
 }
 
 // The command line as /debug/vars and /debug/pprof/cmdline serve it. Both are readable without authentication.

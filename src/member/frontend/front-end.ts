@@ -4,6 +4,7 @@ import { AssertionError } from '#core/base/assert.ts';
 import { diskStalled } from '#core/base/etcd-error.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { ETCD_COMPAT_VERSION } from '#adapters/config/version.ts';
+import type { AccessOptions } from '#adapters/http/access.ts';
 import { clientEndpoints } from '#adapters/http/endpoints.ts';
 import { GATEWAY_PATHS } from '#adapters/http/gateway/paths.ts';
 import { movedTo, type HttpHandler } from '#adapters/http/http-message.ts';
@@ -125,12 +126,13 @@ export class FrontEnd {
       storageVersion: () => storageVersionOf(member.server.cluster.version),
     };
     const dashboard = config.enableUi ? this.#makeDashboard(deps, kv, maintenance) : undefined;
+    const access = accessOptions(deps);
     const gateway = config.httpAccess.gateway
-      ? new LazyGateway(this.#dispatcher, { pool, access: config.httpAccess, callsMax: config.maxConcurrentStreams })
+      ? new LazyGateway(this.#dispatcher, { pool, access, callsMax: config.maxConcurrentStreams })
       : undefined;
     this.#gateway = gateway;
     const { health, metrics } = monitoring.endpoints;
-    const client = clientEndpoints({ health, metrics, version, access: config.httpAccess }, (routes) => {
+    const client = clientEndpoints({ health, metrics, version, access }, (routes) => {
       addDebugEndpoints(routes, member, config.enablePprof);
       addLogLevel(routes, deps);
       dashboard?.(routes, config.httpAccess.gateway);
@@ -220,6 +222,14 @@ function isUrgent(dispatcher: Dispatcher, target: string): boolean {
 
 function makeKv({ member, pool, metrics }: FrontEndDeps, quotas: PrefixQuotas | undefined): KvApi {
   return new KvApi({ ...member.server, quotas }, member.compactor, pool, new ReadDurations(metrics));
+}
+
+function accessOptions({ config, member }: FrontEndDeps): AccessOptions {
+  return {
+    ...config.httpAccess,
+    ownHosts: config.advertiseClientUrls.flatMap((url) => (url.kind === 'tcp' ? url.host.toLowerCase() : [])),
+    isAuthEnabled: () => member.server.auth.enabled,
+  };
 }
 
 /** Also registers the metrics of usage and quotas. Returns undefined if no quota is set. */

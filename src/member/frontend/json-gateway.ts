@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { mayConnect, type AccessOptions } from '#adapters/http/access.ts';
+import { refusalOf, type AccessOptions } from '#adapters/http/access.ts';
 import type { JsonGateway } from '#adapters/http/gateway/gateway.ts';
 import type { WebSocketGateway } from '#adapters/http/gateway/web-socket.ts';
 import type { HttpRequest, HttpResponse } from '#adapters/http/http-message.ts';
@@ -37,9 +37,8 @@ export class LazyGateway implements WebSocketHandler {
       const value = headers[name];
       return Array.isArray(value) ? value[0] : value;
     };
-    return (
-      /^\/v3(?:beta)?\//.test(url) && mayConnect(this.#options.access, { header, isTls: socket instanceof TLSSocket })
-    );
+    const request = { header, isTls: socket instanceof TLSSocket, path: url };
+    return /^\/v3(?:beta)?\//.test(url) && refusalOf(this.#options.access, request) === undefined;
   }
 
   accept(message: IncomingMessage, socket: Socket, head: Buffer): void {

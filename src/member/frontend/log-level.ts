@@ -1,12 +1,11 @@
 /** Adds the /log/level route of the client URLs, which controls this process's log level. */
-import { EtcdError } from '#core/base/etcd-error.ts';
 import { logLevelOf } from '#adapters/config/log-config.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { logLevelHandler } from '#adapters/http/log-level.ts';
 import type { Routes } from '#adapters/http/routes.ts';
 import type { RootLogger } from '#adapters/observability/logger.ts';
-import { SELF } from '#server/callers/caller.ts';
 import type { LocalMember } from '../wiring/local-member.ts';
+import { whyNotRoot } from './root-only.ts';
 
 const CLOSED = 'authentication is off: the log level changes for everybody with --open-log-level, or for nobody';
 
@@ -20,16 +19,7 @@ export function addLogLevel(routes: Routes, { config, member, logger }: LogLevel
   const { authenticator } = member.server;
   const closed = config.openLogLevel ? undefined : CLOSED;
   const handler = logLevelHandler({
-    async refusal(authorization) {
-      if (!authenticator.enabled) return closed;
-      try {
-        await authenticator.requireAdmin({ ...SELF, token: authorization?.replace(/^Bearer /, '') });
-        return undefined;
-      } catch (error) {
-        if (error instanceof EtcdError) return error.message;
-        throw error;
-      }
-    },
+    refusal: async (authorization) => (authenticator.enabled ? whyNotRoot(member, authorization) : closed),
     level: () => logger.level,
     change(name) {
       const level = logLevelOf(name);

@@ -4,6 +4,7 @@
  * All members may do this at once, and a proposal that timed out may still commit. The entries therefore carry no user.
  * Every member rejects such an entry once authentication is on, so none can change a password that is in use.
  */
+import { isLoopback } from '#core/base/ip-address.ts';
 import { composed } from '#core/apply/proposal.ts';
 import { ROOT } from '#core/auth/auth-info.ts';
 import { EtcdError } from '#core/base/etcd-error.ts';
@@ -20,7 +21,6 @@ const RETRY_MS = 100;
 const ANONYMOUS: Caller = { token: undefined, commonName: undefined, cancelled: false };
 /** Control and format characters, and all white space but the plain space. */
 const INVISIBLE = /[\p{Cc}\p{Cf}]|[^\S ]/u;
-const LOOPBACK = /^(?:localhost|127\.[\d.]+|::1)$/i;
 
 export type RootPasswordDeps = Pick<Server, 'auth' | 'clock' | 'core' | 'logger'>;
 
@@ -51,7 +51,7 @@ export async function enableAuthentication(
 /** Whether another machine can act as a peer without a certificate, and so bypass authentication. */
 export function hasOpenPeerPort({ listenPeerUrls, peerTls }: ServerConfig): boolean {
   return listenPeerUrls.some(
-    (url) => url.kind === 'tcp' && !LOOPBACK.test(url.host) && !(url.secure && peerTls?.requiresCertificate === true),
+    (url) => url.kind === 'tcp' && !isLoopback(url.host) && !(url.secure && peerTls?.requiresCertificate === true),
   );
 }
 

@@ -135,11 +135,19 @@ describe.skipIf(lacks(ETCD))('the JSON gateway returns the same responses as etc
   it('for allowed and forbidden Origin and Host headers', async () => {
     const range = `{"key":"${key('a')}"}`;
     await expectSame('/v3/kv/range', range, { headers: { Origin: 'http://a.example:80' } });
-    await expectSame('/v3/kv/range', range, { headers: { Origin: 'http://b.example:80' } });
     await expectSame('/v3/kv/range', '', { method: 'OPTIONS', headers: { Origin: 'http://a.example:80' } });
-    await expectSame('/v3/kv/range', '', { method: 'OPTIONS', headers: { Origin: 'http://b.example:80' } });
     await expectSame('/v3/kv/range', range, { headers: { Host: 'localhost:1' } });
-    for (const { server } of targets) {
+    for (const { server, kind } of targets) {
+      for (const method of ['POST', 'OPTIONS']) {
+        const body = method === 'POST' ? range : '';
+        const { status, headers } = await http(`${server.clientUrl}/v3/kv/range`, {
+          method,
+          body,
+          headers: { Origin: 'http://b.example:80' },
+        });
+        // etcd executes the request, and only keeps the page from reading the response.
+        expect([status, headers['access-control-allow-origin']]).toEqual([kind === 'etcd' ? 200 : 403, undefined]);
+      }
       const response = await http(`${server.clientUrl}/v3/kv/range`, {
         method: 'POST',
         headers: { Host: 'evil.example' },

@@ -140,8 +140,18 @@ describeTargets(
       (await open('http://a.example:80')).close();
       const other = open('http://b.example:80');
       if (target().kind === 'etcd') (await other).close();
-      else await expect(other).rejects.toThrow('Unexpected server response: 501');
+      else await expect(other).rejects.toThrow('Unexpected server response: 403');
     });
   },
   { flags: ['--cors=http://a.example:80'] },
 );
+
+describeTargets('WebSockets without --cors', (target) => {
+  it("are open to the server's own origin, and in quorate to no other site", async () => {
+    const open = (origin: string): Promise<Socket> => Socket.open(target, '/v3/kv/range', [], { origin });
+    (await open(target().server.clientUrl)).close();
+    const other = open('https://b.example');
+    if (target().kind === 'etcd') (await other).close();
+    else await expect(other).rejects.toThrow('Unexpected server response: 403');
+  });
+});

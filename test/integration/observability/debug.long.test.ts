@@ -108,4 +108,29 @@ describe('/debug/pprof', () => {
       expect([status, body]).toEqual([400, 'seconds must be above 0 and at most 120\n']);
     }
   });
+
+  it('with authentication, serves profiles to anyone, and a heap snapshot only to root', async () => {
+    const call = async (path: string, body: object): Promise<{ token?: string }> => {
+      const response = await http(`${server.clientUrl}/v3/auth/${path}`, {
+        method: 'POST',
+        body: JSON.stringify(body),
+      });
+      expect(response.status, response.body).toBe(200);
+      return JSON.parse(response.body) as { token?: string };
+    };
+    for (const name of ['root', 'shop']) await call('user/add', { name, password: 'secret' });
+    await call('user/grant', { user: 'root', role: 'root' });
+    await call('enable', {});
+    const statusFor = async (name: string): Promise<number> => {
+      const { token = '' } = await call('authenticate', { name, password: 'secret' });
+      return (await http(`${server.clientUrl}/debug/pprof/heap?snapshot=true`, { headers: { authorization: token } }))
+        .status;
+    };
+    expect((await get('/heap?seconds=0.01')).status).toBe(200);
+    expect(await get('/heap?snapshot=true')).toMatchObject({
+      status: 403,
+      body: expect.stringContaining("root's token"),
+    });
+    expect([await statusFor('shop'), await statusFor('root')]).toEqual([403, 200]);
+  });
 });

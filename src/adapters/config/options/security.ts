@@ -195,19 +195,19 @@ export const SECURITY_OPTIONS = [
   {
     name: 'cors',
     type: 'origins',
-    default: '*',
+    default: '',
     support: 'supported',
     fileText: true,
-    help: 'Origins that browsers may call from. Empty or *: all.',
+    help: "Origins that browsers may call from, besides the member's own. Empty: loopback. *: all, which is etcd's default.",
   },
   {
     name: 'host-whitelist',
     type: 'list',
     words: true,
-    default: '*',
+    default: '',
     support: 'supported',
     fileText: true,
-    help: 'Host names that HTTP requests without TLS may be addressed to. Empty or *: all.',
+    help: 'Host names that HTTP requests without TLS may be addressed to. Empty: only browsers are restricted (docs/security.md). *: all.',
   },
 ] as const satisfies readonly OptionSpec[];
 

@@ -48,7 +48,7 @@ Profiles of this process, as JSON that Chrome DevTools, speedscope and VS Code o
 
 profile   CPU profile (.cpuprofile) of ?seconds=${CPU_SECONDS}
 heap      sampled allocations of ?seconds=${HEAP_SECONDS} that are still in use at the end (.heapprofile);
-          with ?snapshot=true all objects (.heapsnapshot): the server stands still while that is taken
+          with ?snapshot=true all objects (.heapsnapshot), for root only: the server stands still while that is taken
 allocs    sampled allocations of ?seconds=${HEAP_SECONDS}, in use or not (.heapprofile)
 cmdline   command line, its words separated by NUL
 
@@ -56,12 +56,19 @@ One at a time, of at most ${SECONDS_MAX} seconds. Other paths of Go's pprof tell
 ${Object.keys(ELSEWHERE).join(', ')}.
 `;
 
-/** `load` creates the profiler. It is not called until a profile is requested. */
-export function addProfiles(routes: Routes, load: () => Promise<Profiler>, commandLine: () => readonly string[]): void {
-  const profiles = new Profiles(load);
+export interface ProfileDeps {
+  /** Creates the profiler. It is not called until a profile is requested. */
+  readonly load: () => Promise<Profiler>;
+  readonly commandLine: () => readonly string[];
+  /** Takes the Authorization header, and resolves to undefined if the caller has root's rights. */
+  readonly whyNotRoot: (authorization: string | undefined) => Promise<string | undefined>;
+}
+
+export function addProfiles(routes: Routes, deps: ProfileDeps): void {
+  const profiles = new Profiles(deps);
   routes.exact(PREFIX.slice(0, -1), (request) => movedTo(PREFIX, request));
   routes.exact(PREFIX, () => text(200, INDEX));
-  routes.exact(`${PREFIX}cmdline`, () => text(200, commandLine().join('\0')));
+  routes.exact(`${PREFIX}cmdline`, () => text(200, deps.commandLine().join('\0')));
   for (const [name, message] of Object.entries(ELSEWHERE)) {
     routes.exact(`${PREFIX}${name}`, () => plainStatus(501, message));
   }
@@ -69,12 +76,12 @@ export function addProfiles(routes: Routes, load: () => Promise<Profiler>, comma
 }
 
 class Profiles {
-  readonly #load: () => Promise<Profiler>;
+  readonly #deps: ProfileDeps;
   /** Whether a profile is running. Concurrent profiles would measure each other. */
   #isBusy = false;
 
-  constructor(load: () => Promise<Profiler>) {
-    this.#load = load;
+  constructor(deps: ProfileDeps) {
+    this.#deps = deps;
   }
 
   handler(spec: ProfileSpec): HttpHandler {
@@ -84,16 +91,20 @@ class Profiles {
       if (!(seconds > 0 && seconds <= SECONDS_MAX)) {
         return plainStatus(400, `seconds must be above 0 and at most ${SECONDS_MAX}`);
       }
+      const isSnapshot = spec.kind === 'heap' && request.query.get('snapshot') === 'true';
+      // A profile holds only stacks and sizes, but a snapshot also keys and live tokens.
+      const refusal = isSnapshot ? await this.#deps.whyNotRoot(request.header('authorization')) : undefined;
+      if (refusal !== undefined)
+        return plainStatus(403, `a heap snapshot needs root's token in the Authorization header: ${refusal}`);
       if (this.#isBusy) return plainStatus(503, 'another profile is being taken');
       this.#isBusy = true;
-      const isSnapshot = spec.kind === 'heap' && request.query.get('snapshot') === 'true';
       return isSnapshot ? this.#snapshot() : this.#profile(request, spec, seconds);
     };
   }
 
   async #profile(request: HttpRequest, { kind, fileName }: ProfileSpec, seconds: number): Promise<HttpResponse> {
     try {
-      const profiler = await this.#load();
+      const profiler = await this.#deps.load();
       return attachment(fileName, await profiler.profile(kind, seconds, request.signal));
     } finally {
       this.#isBusy = false;
@@ -105,7 +116,7 @@ class Profiles {
       this.#isBusy = false;
     };
     try {
-      const profiler = await this.#load();
+      const profiler = await this.#deps.load();
       return attachment('heap.heapsnapshot', thenFree(profiler.heapSnapshot(), free));
     } catch (error) {
       free();

@@ -1,4 +1,5 @@
 /** Decides by etcdctl's rules how each endpoint is reached: its address, TLS, and the proxy. */
+import { isLoopback } from '#core/base/ip-address.ts';
 import { basename } from 'node:path';
 import { proxyFor, type Destination } from '#adapters/backup/s3/proxy-rules.ts';
 import { redactUrl } from '#core/base/redact-url.ts';
@@ -9,7 +10,6 @@ import type { ConnectionSettings } from './options.ts';
 
 const SOCKET = /^unixs?:(?:\/\/)?(.+)$/;
 const TCP = /^(?:https?:\/\/(?:[^/]*@)?|dns:\/*)?(?:\[([^\]]+)\]|([^:/@\s]*))(?::(\d+))?(?:\/.*)?$/i;
-const LOOPBACK = /^(?:localhost|127\.[\d.]+|::1)$/i;
 const GRPC_DEFAULT_PORT = '443';
 
 export interface Route {
@@ -95,7 +95,7 @@ function proxiesOf(destination: Destination, env: NodeJS.ProcessEnv): Pick<Route
   };
   const grpcProxy = ifValid(env['grpc_proxy']);
   if (grpcProxy !== undefined) return { proxy: grpcProxy };
-  const proxy = LOOPBACK.test(destination.host) ? undefined : through(env['HTTPS_PROXY'] || env['https_proxy']);
+  const proxy = isLoopback(destination.host) ? undefined : through(env['HTTPS_PROXY'] || env['https_proxy']);
   const fallbackProxy = ifValid(env['http_proxy']);
   return fallbackProxy?.href === proxy?.href ? { proxy } : { proxy, fallbackProxy };
 }

@@ -301,8 +301,10 @@ describe.skipIf(lacks(ETCD))('the flag parser', () => {
 });
 
 describe.skipIf(lacks(ETCD))("etcd's --help", () => {
-  /** Defaults that differ between etcd releases. The table follows 3.7. */
+  /** Defaults that differ between etcd releases, of which the table follows 3.7, and two that admit every web page. */
   const CHANGED = new Set([
+    'cors',
+    'host-whitelist',
     'snapshot-count',
     'discovery-fallback',
     'data-dir',

@@ -4,6 +4,7 @@ import type { AccessOptions } from '#adapters/http/access.ts';
 import type { HttpRequest, HttpResponse } from '#adapters/http/http-message.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
+import { config } from '../config/run.ts';
 
 const member = {
   alarms: [] as string[],
@@ -231,6 +232,78 @@ describe('the client and metrics ports', () => {
     const preflight = await send('/anything', { method: 'OPTIONS' });
     expect([preflight.status, preflight.body]).toEqual([200, '']);
     expect(preflight.headers['Access-Control-Allow-Methods']).toBe('POST, GET, OPTIONS, PUT, DELETE');
+  });
+
+  describe('and web pages', () => {
+    const LOCAL = '127.0.0.1:2379';
+    const PUBLIC = 'site.example:2379';
+    const SITE = 'https://site.example';
+    const rebound = { host: PUBLIC, origin: `http://${PUBLIC}` };
+    const browsing = { host: PUBLIC, 'accept-language': 'en' };
+    type Row = readonly [name: string, path: string, how: SendOptions];
+
+    it.each<Row>([
+      ['a program, under any name', '/v3/kv/put', { headers: { host: PUBLIC } }],
+      ["Node's fetch", '/v3/kv/put', { headers: { host: PUBLIC, 'accept-language': '*', 'sec-fetch-mode': 'cors' } }],
+      ['a health check from a browser', '/health', { headers: browsing }],
+      ['the dashboard', '/v3/kv/range', { headers: { host: '10.0.0.1:2379', origin: 'http://10.0.0.1:2379' } }],
+      [
+        'the dashboard by IPv6',
+        '/v3/kv/range',
+        { headers: { host: '[fd00::1]:2379', origin: 'http://[fd00::1]:2379' } },
+      ],
+      ['a container name', '/v3/watch', { headers: { host: 'etcd:2379', origin: 'http://etcd:2379' } }],
+      ['a private domain', '/v3/watch', { headers: { host: 'a.cluster.local', origin: 'http://a.cluster.local' } }],
+      ['an advertised name', '/v3/watch', { headers: rebound, access: { ownHosts: ['site.example'] } }],
+      ['a whitelisted name', '/v3/watch', { headers: rebound, access: { hostWhitelist: ['site.example'] } }],
+      ['any name with a login', '/v3/watch', { headers: rebound, access: { isAuthEnabled: () => true } }],
+      ['any name with TLS', '/v3/watch', { headers: { host: PUBLIC, origin: `https://${PUBLIC}` }, isTls: true }],
+      ['a TLS proxy', '/v3/kv/range', { headers: { host: 'site.example:443', origin: SITE } }],
+      [
+        'a proxy that replaces Host',
+        '/v3/kv/range',
+        { headers: { host: LOCAL, origin: SITE, 'sec-fetch-site': 'same-origin' } },
+      ],
+      ["a TLS proxy's GET", '/ui/api/objects', { headers: { ...browsing, 'sec-fetch-site': 'same-origin' } }],
+      ['a page on loopback', '/v3/kv/put', { headers: { host: LOCAL, origin: 'http://localhost:5173' } }],
+      ['a page on IPv6 loopback', '/v3/kv/put', { headers: { host: LOCAL, origin: 'http://[::1]:5173' } }],
+    ])('serve %s', async (_, path, how) => {
+      expect([403, 421]).not.toContain((await send(path, how)).status);
+    });
+
+    it.each<Row>([
+      ['another site', '/v3/kv/put', { headers: { host: LOCAL, origin: SITE } }],
+      ['its preflight', '/v3/kv/put', { headers: { host: LOCAL, origin: SITE }, method: 'OPTIONS' }],
+      [
+        'it with TLS, as the browser has the certificate',
+        '/v3/kv/put',
+        { headers: { host: LOCAL, origin: SITE }, isTls: true },
+      ],
+      [
+        'a site that --cors omits',
+        '/v3/kv/put',
+        { headers: { host: LOCAL, origin: SITE }, access: { cors: ['http://a:80'] } },
+      ],
+      ['a sandboxed page', '/v3/kv/put', { headers: { host: LOCAL, origin: 'null' } }],
+      [
+        'a name that begins like loopback',
+        '/v3/kv/put',
+        { headers: { host: LOCAL, origin: 'http://127.0.0.1.site.example' } },
+      ],
+      ['another port of the host', '/v3/kv/put', { headers: { host: '10.0.0.1:2379', origin: 'http://10.0.0.1' } }],
+      ['a rebound name', '/v3/kv/put', { headers: rebound }],
+      ["a rebound name's GET of keys", '/ui/api/objects', { headers: browsing }],
+      ["a rebound name's GET of the heap", '/debug/pprof/heap', { headers: browsing }],
+    ])('refuse %s, and name the setting that allows it', async (_, path, how) => {
+      const [status, body] = await statusAndBody(path, how);
+      expect(status).toBe(403);
+      const { httpAccess: access } = config(/--cors=\S+/.exec(body)?.[0] ?? '');
+      expect((await send(path, { ...how, access })).status).not.toBe(403);
+    });
+
+    it('give a browser no response that its cache could pass to another site', async () => {
+      expect((await send('/health', { headers: browsing })).headers).not.toHaveProperty('Access-Control-Allow-Origin');
+    });
   });
 
   it('a Host outside the whitelist gets 421 on the client port, unless the connection uses TLS', async () => {

@@ -1,11 +1,12 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { AssertionError } from '#core/base/assert.ts';
 import { PeerServer } from '#adapters/peer/peer-server.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { silentLogger } from '#core/ports/logger.ts';
+import { http } from '../../../support/http.ts';
 import { NEVER_MS } from './support/node.ts';
 
 describe('an exception in a peer route', () => {
@@ -80,4 +81,22 @@ test('close() completes a pending response, and then waits neither for its conne
   pending.write('GET /raft/probing HTTP/1.1\r\nHost: peer\r\n\r\n');
   expect(await Promise.all([text(silent), text(pending)])).toEqual(['', expect.stringMatching(/late$/)]);
   await closed.promise;
+});
+
+test('the peer port serves members and programs, but no web page', async () => {
+  const server = new PeerServer({
+    urls: ['http://127.0.0.1:0'],
+    tls: undefined,
+    clock: new NodeClock(),
+    logger: silentLogger,
+  });
+  await server.listen();
+  onTestFinished(() => server.close(0));
+  server.serve([]);
+  const statusWith = async (headers: Record<string, string>): Promise<number> =>
+    (await http(`http://127.0.0.1:${server.ports[0]}/raft`, { headers })).status;
+  expect(await statusWith({ host: 'member.example:2380' })).toBe(404);
+  expect(await statusWith({ 'accept-language': '*' })).toBe(404);
+  expect(await statusWith({ origin: 'https://site.example' })).toBe(403);
+  expect(await statusWith({ host: 'site.example:2380', 'accept-language': 'en' })).toBe(403);
 });
