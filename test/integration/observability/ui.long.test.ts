@@ -4,13 +4,23 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import type { Browser, BrowserContextOptions, Locator, Page, Request, Route } from 'playwright-core';
+import type { BrowserContextOptions, Locator } from 'playwright-core';
 import { credentials } from '@grpc/grpc-js';
-import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
-import { BROWSER, launchBrowser } from '../../support/browser.ts';
+import { BROWSER } from '../../support/browser.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
+import {
+  expectText,
+  ignoreErrors,
+  leavePages,
+  logIn,
+  open,
+  rows,
+  SOON,
+  withBrowser,
+} from '../../support/dashboard-page.ts';
 import { freePort } from '../../support/free-port.ts';
 import { http } from '../../support/http.ts';
 import { secretData, storedObject } from '../../support/kubernetes-values.ts';
@@ -20,63 +30,12 @@ import { RawClient } from '../../support/raw-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 
-/** Allows for a few of the page's polls on a machine that is busy with other tests. */
-const SOON = { timeout: 30_000 };
 const readyTimeoutMs = 60_000;
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
-let browser: Browser;
-let opened: { readonly page: Page; readonly complaints: string[] }[] = [];
-
 withBundleForFile();
-beforeAll(async () => {
-  if (!lacks(BROWSER)) browser = await launchBrowser();
-});
-afterAll(async () => browser?.close());
-
-/** In every test, no page may log an error, including violations of its content security policy. */
-afterEach(async () => {
-  const complaints = opened.flatMap((one) => one.complaints);
-  await Promise.all(opened.map(({ page }) => page.context().close()));
-  opened = [];
-  expect(complaints).toEqual([]);
-});
-
-async function open(url: string, options: BrowserContextOptions = {}): Promise<Page> {
-  const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, ...options });
-  context.setDefaultTimeout(SOON.timeout);
-  const page = await context.newPage();
-  const complaints: string[] = [];
-  page.on('console', (message) => {
-    if (['error', 'warning'].includes(message.type())) complaints.push(message.text());
-  });
-  page.on('pageerror', (error) => complaints.push(String(error)));
-  page.on('dialog', (dialog) => {
-    complaints.push(`dialog ${dialog.message()}`);
-    void dialog.dismiss();
-  });
-  opened.push({ page, complaints });
-  await page.goto(url);
-  return page;
-}
-
-/** Ignores the page's errors that match the pattern. */
-function ignoreErrors(page: Page, pattern: RegExp): void {
-  const complaints = opened.find((other) => other.page === page)?.complaints ?? [];
-  const rest = complaints.filter((complaint) => !pattern.test(complaint));
-  expect(rest.length).toBeLessThan(complaints.length);
-  complaints.splice(0, complaints.length, ...rest);
-}
-
-function rows(page: Page, place: string): Locator {
-  return page.getByRole('region', { name: place, exact: true }).locator('tbody tr');
-}
-
-/** Waits for the text that `locator` shows. */
-async function expectText(locator: Locator, expected: string | RegExp): Promise<void> {
-  await expect.poll(() => locator.textContent(), SOON).toMatch(expected);
-}
+withBrowser();
 
 describe.skipIf(lacks(BROWSER))('the dashboard of a three-member cluster', () => {
   let cluster: TestCluster;
@@ -446,75 +405,6 @@ describe.skipIf(lacks(BROWSER))('the dashboard of two members with TLS, client c
     ignoreErrors(page, unauthorized);
   });
 
-  async function logIn(page: Page, user: string): Promise<void> {
-    await page.getByLabel('User').fill(user);
-    await page.getByLabel('Password').fill(`${user}pw`);
-    await page.getByRole('button', { name: 'Log in' }).click();
-    await expectText(page.locator('.user'), user);
-  }
-
-  /** Records the page's streams that are open, and returns a function that counts them. */
-  function countWatches(page: Page): () => number {
-    const streams = new Set<Request>();
-    page.on('request', (request) => request.url().endsWith('/v3/watch') && streams.add(request));
-    page.on('requestfailed', (request) => streams.delete(request));
-    page.on('requestfinished', (request) => streams.delete(request));
-    return () => streams.size;
-  }
-
-  test("shows the next user nothing of root's session, not even a stream or a late response", async () => {
-    const page = await open(url, certificate);
-    const watches = countWatches(page);
-    const goTo = (hash: string): Promise<unknown> => page.evaluate(`location.hash = '${hash}'`);
-    const everything = (): Promise<string> =>
-      page.evaluate(
-        `[location.href, document.body.outerHTML, ...[...document.querySelectorAll('input')].map((input) => input.value)].join()`,
-      );
-    await logIn(page, 'root');
-    await goTo('#/usage?prefix=/secret/');
-    await expectText(rows(page, 'Prefixes').first(), '/secret/');
-    await goTo('#/keys?prefix=/secret/');
-    await page.getByRole('button', { name: '/secret/a' }).click();
-    await expectText(page.locator('pre'), 'for nobody');
-
-    // This listing arrives after the logout.
-    const held = Promise.withResolvers<Route>();
-    await page.route('**/v3/kv/range', held.resolve, { times: 1 });
-    await page.getByRole('button', { name: 'Show', exact: true }).click();
-    const late = await held.promise;
-
-    await goTo('#/watch?key=/secret/b');
-    await expectText(page.getByRole('region', { name: 'Events' }).getByRole('status'), 'Watching');
-    await goTo('#/watch?key=/secret/a');
-    await expect
-      .poll(async () => {
-        await client.put({ key: '/secret/a', value: 'for nobody' }, root.options);
-        return rows(page, 'Events').count();
-      }, SOON)
-      .toBeGreaterThan(0);
-    expect(await page.getByRole('button', { name: 'Stop' }).count()).toBe(1);
-    expect(watches()).toBe(1);
-
-    await page.getByRole('button', { name: 'Log out' }).click();
-    await page.getByLabel('Password').waitFor();
-    await expect.poll(watches, SOON).toBe(0);
-    expect(await everything()).not.toMatch(/secret|for nobody/);
-    await logIn(page, 'ann');
-    const kvs = [{ key: btoa('/secret/late'), version: '1' }];
-    await late.fulfill({ json: { header: { revision: '3' }, kvs, count: '1' } });
-    await client.put({ key: '/secret/a', value: 'for nobody' }, root.options);
-    for (const [hash, main] of [
-      ['#/watch', 'watch'],
-      ['#/keys?rev=invalid', 'keys'],
-      ['#/usage', 'usage'],
-    ] as const) {
-      await goTo(hash);
-      await page.locator(`main.${main}`).waitFor();
-      expect(await everything(), hash).not.toMatch(/secret|for nobody/);
-    }
-    ignoreErrors(page, unauthorized);
-  });
-
   test('returns to the login page when the token is no longer valid', async () => {
     await root.addUser('bob', 'bobpw');
     const page = await open(url, certificate);
@@ -623,7 +513,7 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a member that writes a backup'
       await expectText(page.getByRole('region', { name: 'Backups' }).getByRole('status'), /revision \d/);
       await expectText(page.locator('[data-tile=Space]'), /\d [kM]?B[\d.]+ GB free of 2\.15 GB$/);
     } finally {
-      await Promise.all(opened.map(({ page }) => page.goto('about:blank')));
+      await leavePages();
       client.close();
       await server.stop();
       rmSync(folder, { recursive: true, force: true });
@@ -657,7 +547,7 @@ describe('the dashboard', () => {
           await expectText(page.locator('.notice'), '--enable-grpc-gateway');
         }
       } finally {
-        await Promise.all(opened.map(({ page }) => page.goto('about:blank')));
+        await leavePages();
         await server.stop();
       }
     },
