@@ -43,6 +43,13 @@ if [ -n "${ETCD_BIN_DIR:-}" ]; then bash scripts/fetch-etcd.sh; fi # Only checks
 ETCD_BIN_DIR='' bash scripts/fetch-etcd.sh || say 'the scenarios that need this etcd cannot run'
 # These scenarios install the archive that the README builds, which needs the network.
 case "${command[*]} " in *kubeadm-adopt* | *kubeadm-trial* | *' test/kind/ '*) npm run -s release -- x64 ;; esac
+# These start from the previous release, whose build needs it too.
+case "${command[*]} " in *chart-dependency* | *kubeadm-adopt-upgrade* | *' test/kind/ '*)
+  node_modules/.bin/node --input-type=module --eval "
+    import { previousArchive } from './test/kind/support/previous-release.ts';
+    await previousArchive();" || say 'the scenarios that start from the previous release cannot run'
+  ;;
+esac
 mkdir -p .cache/kind
 
 # Concurrent runs each lock an engine directory of their own. It keeps its images for the next run.

@@ -9,7 +9,7 @@ import { AnonymousClient } from '../support/anonymous-client.ts';
 import { ETCD, lacks, program } from '../support/needs.ts';
 import { CHART, writeParentChart } from '../support/parent-chart.ts';
 import { etcdToolPath } from '../support/real-etcd.ts';
-import { releaseCommit, releasedTree } from '../support/released-quorate.ts';
+import { PREVIOUS, releaseCommit, releasedTree } from '../support/released-quorate.ts';
 import { Namespace, SMALL, startChartCluster } from './support/chart-cluster.ts';
 import { apply, eventually, KIND, kubectl, run, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { buildImage } from './support/images.ts';
@@ -125,17 +125,24 @@ describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { 
     });
   });
 
-  test.skipIf(lacks(releaseCommit('0.5.0')))(
-    'an upgrade from 0.5.0 with --reuse-values, and its rollback, lose no write',
+  test.skipIf(lacks(releaseCommit(PREVIOUS)))(
+    `an upgrade from ${PREVIOUS}, and its rollback, keep the members and lose no write`,
     async () => {
       const app = new Namespace('upgraded');
-      const tree = await releasedTree('0.5.0');
+      const tree = await releasedTree(PREVIOUS);
       await cluster.loadImage(await buildImage('registry.example/quorate:released', 'quorate', tree));
       const install = ['install', 'store', join(tree, 'deploy/helm/quorate'), '--create-namespace', ...WAIT];
       await app.helm(install, { ...SMALL, image: { tag: 'released' } });
       const writes = new SteadyWrites(await app.endpointOf('store'), {});
       onTestFinished(() => writes.stop());
-      const upgrade = ['upgrade', 'store', CHART, '--reuse-values', '--set=image.tag='];
+      const memberList = async (): Promise<string> => {
+        const endpoint = `--endpoints=${await app.endpointOf('store')}`;
+        return eventually(() => run(etcdToolPath('etcdctl'), [endpoint, 'member', 'list']), 60_000);
+      };
+      const members = await memberList();
+      const unchosen = ['upgrade', 'store', CHART, '--reset-then-reuse-values', '--set=image.tag='];
+      await expect(app.helm(unchosen)).rejects.toThrow('store has no authentication');
+      const upgrade = [...unchosen, '--set=networkPolicy.clients=anyone'];
       await expect(app.helm([...upgrade, '--set=enabled=true'])).rejects.toThrow('rename store to store-quorate');
       for (const command of [upgrade, ['rollback', 'store']]) {
         await app.helm([...command, ...WAIT]);
@@ -146,6 +153,7 @@ describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { 
         );
         const before = writes.acknowledged.length;
         await expect.poll(() => writes.acknowledged.length, POLL).toBeGreaterThan(before);
+        expect(await memberList()).toBe(members);
       }
       await writes.stopWriting();
       console.log(`${writes.acknowledged.length} acknowledged puts, ${writes.failures.length} failed requests`);

@@ -9,7 +9,18 @@ import { loadImage } from './images.ts';
 import { createStackedCluster, NETWORK, type Machine } from './machines.ts';
 import { step } from './page.ts';
 
-export async function createEtcdCluster(machines: readonly Machine[]): Promise<{ image: string; writes: ApiWrites }> {
+const ARCHIVE = join(REPO, `dist/quorate-${QUORATE_VERSION}-linux-x64.tar.gz`);
+
+/** Installs a release's archive, as the page does. */
+export async function unpack(machine: Machine, archive = ARCHIVE): Promise<void> {
+  await docker('cp', archive, `${machine.name}:/`);
+  await machine.sh(`${step('unpack')}\nrm quorate-*.tar.gz`);
+}
+
+export async function createEtcdCluster(
+  machines: readonly Machine[],
+  archive = ARCHIVE,
+): Promise<{ image: string; writes: ApiWrites }> {
   const names = machines.map(({ name }) => name);
   const listed = await machines[0]!.sh('kubeadm config images list --kubernetes-version "$(kubeadm version -o short)"');
   const image = `registry.k8s.io/etcd:${etcdVersion()}-0`;
@@ -17,10 +28,7 @@ export async function createEtcdCluster(machines: readonly Machine[]): Promise<{
   const local = listed.includes(image) ? {} : { imageTag: `${etcdVersion()}-0` };
   console.log(`${image} is ${listed.includes(image) ? '' : 'not '}kubeadm's default`);
   await loadImage(names, await etcdImage(), image);
-  for (const machine of machines) {
-    await docker('cp', join(REPO, `dist/quorate-${QUORATE_VERSION}-linux-x64.tar.gz`), `${machine.name}:/`);
-    await machine.sh(step('unpack'));
-  }
+  for (const machine of machines) await unpack(machine, archive);
   await createStackedCluster(machines, { etcd: { local } });
   const addresses = await Promise.all(names.map((name) => addressOf(name, NETWORK)));
   return { image, writes: new ApiWrites(addresses, await machines[0]!.sh('cat $KUBECONFIG')) };
