@@ -1,7 +1,7 @@
 /** Requests to other members' peer ports (etcd-behaviour §5.4). */
 import { setMaxListeners } from 'node:events';
 import type { OutgoingHttpHeaders } from 'node:http';
-import { messageOf } from '#core/base/thrown.ts';
+import { codeOf, messageOf } from '#core/base/thrown.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { EMPTY } from '#core/base/bytes.ts';
 import { EtcdError, etcdError } from '#core/base/etcd-error.ts';
@@ -252,6 +252,7 @@ export class HttpPeerCalls implements PeerCalls {
 
   async #call<T>(urls: readonly string[], call: Call<T>): Promise<T> {
     const failures: string[] = [];
+    const codes: unknown[] = [];
     for (const url of urls) {
       const address = parsePeerAddress(url);
       if (address === undefined) {
@@ -263,9 +264,10 @@ export class HttpPeerCalls implements PeerCalls {
       } catch (error) {
         if (error instanceof EtcdError) throw error;
         failures.push(`${url}: ${messageOf(error)}`);
+        codes.push(codeOf(error));
       }
     }
-    throw new PeerCallError(`no member answered ${call.method} ${call.path}: ${failures.join('; ')}`);
+    throw new PeerCallError(`no member answered ${call.method} ${call.path}: ${failures.join('; ')}`, codes);
   }
 
   /** All calls are safe to repeat. */

@@ -82,7 +82,7 @@ export function tlsPair(cert: Content, key: Content): { cert: string; key: strin
 }
 
 export function privateKeyText(key: KeyObject): string {
-  return key.export({ type: 'pkcs8', format: 'pem' }).toString();
+  return key.export({ type: 'pkcs8', format: 'pem' });
 }
 
 function privateKeyParsers({ der }: PemBlock): (() => KeyObject)[] {

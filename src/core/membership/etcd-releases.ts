@@ -11,6 +11,13 @@ export function neededUpgrade(version: string, hasAuth: boolean): string | undef
   return hasAuth ? fixedRelease(version) : isBelow(version, OLDEST_PEER) ? OLDEST_PEER : undefined;
 }
 
+/** Why this etcd must not run beside quorate with authentication; undefined if it may. `remedy` precedes a version. */
+export function divergenceUnderAuth(who: string, version: string, remedy: string): string | undefined {
+  const fixed = fixedRelease(version);
+  if (fixed === undefined) return undefined;
+  return `${who} runs etcd ${version}, which can diverge from quorate while authentication is on: ${remedy} ${fixed} or later`;
+}
+
 /** The next release that applies every write as quorate does; undefined if this one does. */
 export function fixedRelease(version: string): string | undefined {
   const fixed = FIXED_RELEASES.find((each) => minorOf(each) >= minorOf(version));

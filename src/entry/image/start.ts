@@ -46,20 +46,12 @@ function withPassword(config: ServerConfig, password: string | undefined): Serve
   return { ...config, auth: { ...config.auth, rootPasswordFile } };
 }
 
-/** Refuses an unsafe mix with etcd. Bitnami's scripts also find out by themselves whether the cluster is new. */
+/** Bitnami's scripts find out by themselves whether the cluster is new. */
 async function fitToPeers(config: ServerConfig, isBitnami: boolean): Promise<ServerConfig> {
-  if (config.initialCluster.length < 2) return config;
-  const directory = new DataDirectory(new NodeFileSystem(), config);
-  const state = stateOf(directory);
-  if (state === undefined) return config;
-  const isEtcds = state.etcdDatabase === 'data';
-  if (state.hasWal && !isEtcds) return config;
-  const { askPeers, checkMix, hasStoredAuth, mustJoin } = await import('./peers.ts');
-  const hasAuth = config.auth.rootPasswordFile !== undefined || (isEtcds && hasStoredAuth(directory));
-  const mayJoin = isBitnami && !state.hasWal;
-  const peers = hasAuth || mayJoin ? await askPeers(config, hasAuth && isEtcds) : [];
-  if (hasAuth) checkMix(peers);
-  return mayJoin && mustJoin(config.name, peers) ? { ...config, initialClusterState: 'existing' } : config;
+  if (!isBitnami || config.initialCluster.length < 2) return config;
+  if (stateOf(new DataDirectory(new NodeFileSystem(), config))?.hasWal !== false) return config;
+  const { askPeers, mustJoin } = await import('./peers.ts');
+  return mustJoin(config.name, await askPeers(config)) ? { ...config, initialClusterState: 'existing' } : config;
 }
 
 function stateOf(directory: DataDirectory): DirectoryState | undefined {

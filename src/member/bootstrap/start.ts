@@ -50,6 +50,7 @@ import {
   type RepairFiles,
   type StateDeps,
 } from './member-state.ts';
+import { mixCheck } from './mix-check.ts';
 import { createLog, markSnapshotInWal, reopenLog, type LogDeps, type OpenedLog } from './open-log.ts';
 import { plannedCluster } from './planned-cluster.ts';
 import { keepDatabase } from './repair/damaged-files.ts';
@@ -269,7 +270,11 @@ class Start {
     if (step === 'upgrade')
       return upgradeDirectory({ ...shared, verifier: this.#fileVerifier(), statVolume: () => platform.volume?.(dir) });
     const { migrateEtcdData } = await import('../migrate/etcd-data.ts');
-    await migrateEtcdData({ ...shared, pause: () => nextIteration(clock, signal) });
+    await migrateEtcdData({
+      ...shared,
+      checkCluster: mixCheck(this.#deps, signal),
+      pause: () => nextIteration(clock, signal),
+    });
   }
 
   #fileVerifier(): Pick<Verifier, 'verifyFile'> | undefined {

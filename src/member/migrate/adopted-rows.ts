@@ -66,13 +66,19 @@ export function machinesOf(buffer: WriteBuffer, config: ServerConfig): { cluster
   }
 }
 
-function confStateOf(cluster: Cluster, { config, mark, legacy, changes }: AdoptDeps): ConfState {
+/** Throws if it is not recorded. */
+export function confStateAtMark({ config, mark, legacy }: Pick<AdoptDeps, 'config' | 'mark' | 'legacy'>): ConfState {
   // Up to etcd 3.4, a snapshot record has no conf state.
   const base = mark === undefined || mark.index === 0 ? NO_MEMBERS : (mark.confState ?? legacy?.confState);
   if (base === undefined) throw unknownMembers(config);
+  return base;
+}
+
+function confStateOf(cluster: Cluster, deps: AdoptDeps): ConfState {
+  const base = confStateAtMark(deps);
   const { voters, learners } = membersAfter(
     base,
-    changes.filter((entry) => !addsAbsentMember(entry, cluster)),
+    deps.changes.filter((entry) => !addsAbsentMember(entry, cluster)),
   );
   return { ...base, voters: [...voters].sort(ascending), learners: [...learners].sort(ascending) };
 }

@@ -8,10 +8,8 @@
  */
 import { join } from 'node:path';
 import { runWithPauses, type Work } from '#core/ports/job.ts';
-import { WireError } from '#core/base/wire.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { CLUSTER_VERSION_MAX } from '#adapters/config/version.ts';
-import { decodeInternalRaftRequest } from '#core/gen/raft-internal.ts';
 import { EntryType, type Entry } from '#core/gen/raftpb.ts';
 import { tooOldFor } from '#core/membership/versions.ts';
 import type { Backend } from '#core/mvcc/backend.ts';
@@ -28,6 +26,7 @@ import { copyAside, finishAside, freeName, isLeftEmpty, resumeAside, SNAP_FILE }
 import { installFormatGuard } from './format-guard.ts';
 import { publishedIn, readLegacyState, writesLegacyKey, type Attributes } from './legacy-state.ts';
 import { progressLog } from './progress-log.ts';
+import { requestIn, rowsOf, storedCluster, type StoredCluster } from './stored-cluster.ts';
 import type { ImportDatabase } from './import-database.ts';
 import { removeIfThere, removeDatabaseFiles } from '#adapters/storage/atomic-files.ts';
 import { DATABASE_FILE, ETCD_DATABASE_FILE, IMPORT_FILE, MIGRATION_MARKER } from '#adapters/storage/database-files.ts';
@@ -47,6 +46,8 @@ export interface EtcdDataDeps {
   readonly monotonicMs: () => number;
   /** Yields to the event loop, so that probes and signals are handled. */
   readonly pause: () => Promise<void>;
+  /** Called before the conversion, and rejects to refuse it. */
+  readonly checkCluster?: ((cluster: StoredCluster) => Promise<void>) | undefined;
 }
 
 /** If the data cannot be migrated, rejects with a one-line Error and leaves the directory unchanged. */
@@ -99,8 +100,6 @@ async function importDatabase(deps: EtcdDataDeps): Promise<void> {
   }
   const log = await runWithPauses(scanWal(files, walDir), 1, pause);
   const path = databasePath(deps, log.marks.at(-1)?.index ?? 0);
-  const startMs = monotonicMs();
-  logger.info(CONVERTING, { path, sizeBytes: files.sizeOf(path) });
   const file = files.open(path, 'read');
   try {
     const reader = new DatabaseReader(file);
@@ -110,6 +109,10 @@ async function importDatabase(deps: EtcdDataDeps): Promise<void> {
     const mark = log.marks.findLast((candidate) => candidate.index <= index);
     const legacy = mark && readLegacyState(files, dir, mark);
     const recent = await runWithPauses(scanEntries(deps, mark?.index ?? 0, log.lastIndex), 1, pause);
+    const memberId = log.metadata.nodeID;
+    await deps.checkCluster?.(storedCluster({ ...recent, config, memberId, reader, mark, legacy, tail }));
+    const startMs = monotonicMs();
+    logger.info(CONVERTING, { path, sizeBytes: files.sizeOf(path) });
     const target = join(dir, IMPORT_FILE);
     await deps.importDatabase({ source: path, target, onProgress: progressLog(logger, monotonicMs, CONVERTING) });
     const backend = openBackend(target);
@@ -224,11 +227,6 @@ function* readTail(
   return { term, tail: entries.filter((entry) => entry.index > index) };
 }
 
-function rowsOf(reader: DatabaseReader, name: string): { key: Uint8Array; value: Uint8Array }[] {
-  const bucket = reader.buckets().get(name);
-  return bucket === undefined ? [] : [...reader.rows(bucket)];
-}
-
 /**
  * Throws if the cluster version is newer than this server supports, or will be once the remaining entries are applied.
  */
@@ -236,19 +234,8 @@ function checkVersions(reader: DatabaseReader, tail: readonly Entry[]): void {
   const versions = rowsOf(reader, 'cluster')
     .filter(({ key }) => Buffer.from(key).toString() === 'clusterVersion')
     .map(({ value }) => Buffer.from(value).toString());
-  for (const version of [...versions, ...tail.map(versionSetBy)]) {
+  for (const version of [...versions, ...tail.map((entry) => requestIn(entry)?.clusterVersionSet?.ver)]) {
     const problem = tooOldFor(version, CLUSTER_VERSION_MAX);
     if (problem !== undefined) throw new Error(problem);
-  }
-}
-
-function versionSetBy({ type, data }: Entry): string | undefined {
-  if (type !== EntryType.EntryNormal || data.length === 0) return undefined;
-  try {
-    return decodeInternalRaftRequest(data).clusterVersionSet?.ver;
-  } catch (error) {
-    // A v2 API request. Newer etcd releases do not write those, so it cannot set a version that is too new.
-    if (error instanceof WireError) return undefined;
-    throw error;
   }
 }

@@ -15,6 +15,7 @@ import { readGivenFile } from '#adapters/platform/given-files.ts';
 import type { Caller } from '#server/callers/caller.ts';
 import type { PasswordHasher } from '#server/callers/password-hasher.ts';
 import type { Server } from '#server/core.ts';
+import { divergingPeer, type EtcdMixDeps } from '#server/peers/etcd-mix.ts';
 import { sleep } from '#server/sleep.ts';
 
 const RETRY_MS = 100;
@@ -22,9 +23,12 @@ const ANONYMOUS: Caller = { token: undefined, commonName: undefined, cancelled: 
 /** Control and format characters, and all white space but the plain space. */
 const INVISIBLE = /[\p{Cc}\p{Cf}]|[^\S ]/u;
 
-export type RootPasswordDeps = Pick<Server, 'auth' | 'clock' | 'core' | 'logger'>;
+export type RootPasswordDeps = Pick<Server, 'auth' | 'core' | 'logger'> & EtcdMixDeps;
 
-/** Call after a linearizable read. Resolves once this member enforces authentication. Rejects for an unusable file. */
+/**
+ * Call after a linearizable read. Resolves once this member enforces authentication. Rejects for an unusable file, and
+ * beside an etcd that can diverge.
+ */
 export async function enableAuthentication(
   server: RootPasswordDeps,
   hasher: Pick<PasswordHasher, 'hash'>,
@@ -34,6 +38,9 @@ export async function enableAuthentication(
   const { auth, clock, logger } = server;
   if (auth.enabled) return logger.info('authentication is already on, so --root-password-file is not read');
   const hashedPassword = await hashFile(hasher, file);
+  const divergence = await divergingPeer(server);
+  if (divergence !== undefined && !auth.enabled)
+    throw new Error(`cannot enable authentication with --root-password-file=${file}: ${divergence}, or omit the flag`);
   while (!auth.enabled) {
     try {
       await proposeSteps(server, hashedPassword);

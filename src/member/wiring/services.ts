@@ -105,7 +105,7 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
   };
   const server: Server = { ...coreDeps, core: new ServerCore(coreDeps) };
   const watchDriver = new WatchDriver(clock, time, newRandom(deps, state), config.watchProgressNotifyMs);
-  const { core, authenticator, store } = server;
+  const { store } = server;
   const workerHistory =
     readers && new WorkerHistory({ clock, jobs, logger: server.logger, store, readers }, () => watchDriver.wake());
   return {
@@ -120,10 +120,7 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
     clusterApi: new ClusterApi(server, sha1),
     leaseApi: new LeaseApi(server),
     authApi: new AuthApi({
-      core,
-      authenticator,
-      clock,
-      logger: server.logger,
+      ...server,
       store: state.auth,
       hasher: auth.hasher,
       tokens,

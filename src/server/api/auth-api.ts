@@ -15,13 +15,14 @@ import type {
 import type { Caller } from '../callers/caller.ts';
 import type { Server, ServerCore } from '../core.ts';
 import { LimitedLogger } from '../limited-logger.ts';
+import { divergingPeer, type EtcdMixDeps } from '../peers/etcd-mix.ts';
 import type { PasswordHasher } from '../callers/password-hasher.ts';
 import type { TokenProvider } from '../callers/token-provider.ts';
 
 /** User names are truncated to this length in the server's log. */
 const NAME_CHARS_MAX = 64;
 
-export interface AuthApiDeps extends Pick<Server, 'core' | 'authenticator' | 'clock' | 'logger'> {
+export interface AuthApiDeps extends Pick<Server, 'core' | 'authenticator' | 'logger'>, EtcdMixDeps {
   readonly store: AuthStore;
   readonly hasher: PasswordHasher;
   readonly tokens: TokenProvider;
@@ -40,12 +41,19 @@ export class AuthApi {
   }
 
   /** Requests without a password in them. */
-  submit<K extends Exclude<AuthKind, 'authenticate' | 'authUserAdd' | 'authUserChangePassword'>>(
+  submit<K extends Exclude<AuthKind, 'authEnable' | 'authenticate' | 'authUserAdd' | 'authUserChangePassword'>>(
     caller: Caller,
     kind: K,
     request: AuthRequest<K>,
   ): Promise<Responses[K]> {
     return this.#propose(caller, kind, request);
+  }
+
+  async enable(caller: Caller): Promise<Responses['authEnable']> {
+    const divergence = this.#deps.store.enabled ? undefined : await divergingPeer(this.#deps);
+    if (divergence !== undefined)
+      throw new EtcdError(Code.FailedPrecondition, `cannot enable authentication: ${divergence}, or replace it`);
+    return this.#propose(caller, 'authEnable', {});
   }
 
   async addUser(caller: Caller, request: AuthUserAddRequest): Promise<AuthUserAddResponseInit> {

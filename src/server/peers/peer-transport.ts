@@ -195,6 +195,13 @@ export interface Leadership {
 /** No URL gave a valid response. */
 export class PeerCallError extends Error {
   override readonly name = 'PeerCallError';
+  /** For each URL that was dialled, the code of its error, such as ECONNREFUSED; undefined for an error without one. */
+  readonly codes: readonly unknown[];
+
+  constructor(message: string, codes: readonly unknown[] = []) {
+    super(message);
+    this.codes = codes;
+  }
 }
 
 /** Creates the peer transport and client once the member knows its identity. */

@@ -1,5 +1,5 @@
-/** Decides which releases of etcd may share a cluster with quorate. */
-import { fixedRelease, neededUpgrade } from '#core/membership/etcd-releases.ts';
+/** Checks the releases of etcd before a command adds or stops a member. The member's own start would refuse too late. */
+import { divergenceUnderAuth, fixedRelease, neededUpgrade } from '#core/membership/etcd-releases.ts';
 import { NESTED_TXN_RISK } from '../doctor/environment.ts';
 import { briefly, Refusal, retry, type Context } from './steps.ts';
 import { labelOf, servingVoters, type ClusterApi, type ClusterView } from './view.ts';
@@ -31,10 +31,8 @@ export async function checkEtcdPeers(
   for (const { who, version } of old) {
     const needed = neededUpgrade(version, hasAuth);
     if (needed === undefined) continue;
-    const reason = hasAuth
-      ? "applies some writes that quorate denies, as etcd's authentication is on"
-      : 'is too old to share a cluster with quorate';
-    throw new Refusal(`${who} is etcd ${version}, which ${reason}: ${remedy} ${needed} or later`);
+    const tooOld = `${who} is etcd ${version}, which is too old to share a cluster with quorate: ${remedy} ${needed} or later`;
+    throw new Refusal((hasAuth && divergenceUnderAuth(who, version, remedy)) || tooOld);
   }
   const versions = [...new Set(old.map(({ version }) => version))].join(', ');
   context.report.warn(`while etcd ${versions} runs beside quorate, ${NESTED_TXN_RISK}`);

@@ -1,11 +1,9 @@
 /** What the image's entry point makes of settings for etcd's and Bitnami's images. */
-import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { parseCommandLine, type CommandLine } from '#adapters/config/command-line.ts';
 import type { Environment } from '#adapters/config/environment.ts';
 import type { Container } from '../../../src/entry/image/container.ts';
-import { askPeers, checkMix, mustJoin, type Peer } from '../../../src/entry/image/peers.ts';
+import { mustJoin } from '../../../src/entry/image/peers.ts';
 import { planDropIn, planOtherTarget } from '../../../src/entry/image/plan.ts';
 
 const BITNAMI = '/bitnami/etcd/data';
@@ -86,21 +84,6 @@ describe('the drop-in target', () => {
     });
   });
 
-  test('with authentication, refuses only the peers whose etcd is too old', () => {
-    const peer = (etcdVersion?: string): Peer => ({ url: 'http://b:2380', etcdVersion, members: [] });
-    checkMix([peer(), peer('3.5.36')]);
-    expect(() => checkMix([peer(), peer('3.6.4')])).toThrow(/runs etcd 3.6.4.*stop all members.*3.6.14/);
-  });
-
-  test('with authentication, does not take a peer that rejects it for a stopped one', async () => {
-    const peer = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
-    onTestFinished(() => void peer.close());
-    await once(peer, 'listening');
-    const url = `http://127.0.0.1:${(peer.address() as AddressInfo).port}`;
-    const { config } = start({ args: [`--initial-cluster=default=http://localhost:2380,b=${url}`] });
-    await expect(askPeers(config, true)).rejects.toThrow(`cannot learn the etcd version of ${url}`);
-  });
-
   test.each([
     ['a new cluster', { a: false, b: false }, false],
     ['a late initial member', { a: false, b: true }, false],
@@ -114,7 +97,7 @@ describe('the drop-in target', () => {
       clientURLs: has ? ['url'] : [],
       isLearner: false,
     }));
-    expect(mustJoin('a', [{ url: '', etcdVersion: undefined, members }])).toBe(expected);
+    expect(mustJoin('a', [{ members }])).toBe(expected);
   });
 });
 

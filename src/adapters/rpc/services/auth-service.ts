@@ -43,9 +43,7 @@ export function registerAuth(registry: ServiceRegistry, core: ServerCore, auth: 
 
 function registerSwitch(registry: ServiceRegistry, core: ServerCore, auth: AuthApi): void {
   const { AuthEnable, AuthDisable, AuthStatus, Authenticate } = AuthService.methods;
-  registry.unary(AuthEnable.path, async (ctx) =>
-    encodeAuthEnableResponse(core.withHeader(await auth.submit(ctx, 'authEnable', {}))),
-  );
+  registry.unary(AuthEnable.path, async (ctx) => encodeAuthEnableResponse(core.withHeader(await auth.enable(ctx))));
   registry.unary(AuthDisable.path, async (ctx) =>
     encodeAuthDisableResponse(core.withHeader(await auth.submit(ctx, 'authDisable', {}))),
   );

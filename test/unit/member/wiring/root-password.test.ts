@@ -10,11 +10,11 @@ test('a slower member does not change the password with which another has enable
   const dir = mkdtempSync(join(tmpdir(), 'quorate-password-'));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const { member, loop } = await startMember(512);
-  const { auth, core, clock, logger } = member.server;
+  const { auth, core } = member.server;
   const hasher = { hash: (password: string) => Promise.resolve(Buffer.from(password)) };
   const enable = (password: string, through = core): Promise<void> => {
     writeFileSync(join(dir, password), password);
-    const server = { auth, core: through, clock, logger };
+    const server = { ...member.server, core: through };
     return enableAuthentication(server, hasher, join(dir, password), new AbortController().signal);
   };
   auth.addUser('root', Buffer.from('earlier'));
