@@ -157,6 +157,7 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   const environment = { scope, periodic, failures, clock, logger, registry, metrics, names, tls: tls.peer, onUncaught };
   const { member, backup } = await openMember(config, deps, { ...environment, memory, monitor });
   monitor.forwardedBytes = () => member.server.node.admission.forwardedBytes;
+  monitor.leases = () => member.server.lessor.size;
 
   const tracer = await callTracer(config, logger);
   scope.defer(() => tracer?.stop(0));

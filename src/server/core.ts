@@ -4,6 +4,7 @@ import type { Alarms } from '#core/apply/alarms.ts';
 import type { AnyResponse, Responses } from '#core/apply/applier.ts';
 import type { Command } from '#core/apply/command.ts';
 import { composed, encodeProposal, type Kind, type Proposal } from '#core/apply/proposal.ts';
+import type { ResponseMemory } from '#core/apply/response-memory.ts';
 import { EMPTY } from '#core/base/bytes.ts';
 import { etcdError, walDeleted } from '#core/base/etcd-error.ts';
 import type { ConfChange } from '#core/gen/raftpb.ts';
@@ -21,6 +22,7 @@ import type { Authenticator } from './callers/authenticator.ts';
 import type { Caller } from './callers/caller.ts';
 import type { StallDetector } from './disk/stall-detector.ts';
 import type { JobRunner } from './job-runner.ts';
+import type { MemoryPlan } from './memory-plan.ts';
 import type { PeerCalls, PeerTransport } from './peers/peer-transport.ts';
 import type { Proposals } from './raft/proposals.ts';
 import type { RaftNode } from './raft/raft-node.ts';
@@ -31,7 +33,7 @@ import type { StorageWorker } from './state/storage-worker.ts';
 import type { VolumeGuard } from './state/volume-guard.ts';
 import { may } from './status.ts';
 
-export interface CoreLimits {
+export interface CoreLimits extends Pick<MemoryPlan, 'leasesMax' | 'writeBytesMax'> {
   /** An encoded log entry may not be larger (max-request-bytes). */
   readonly requestBytesMax: number;
   readonly txnOpsMax: number;
@@ -92,6 +94,12 @@ export interface Server extends CoreDeps {
   readonly core: ServerCore;
 }
 
+interface Submission {
+  readonly caller?: Caller;
+  readonly memory?: ResponseMemory | undefined;
+  readonly ownTerm?: number | undefined;
+}
+
 export class ServerCore {
   readonly #deps: CoreDeps;
   #stopping = false;
@@ -144,14 +152,19 @@ export class ServerCore {
 
   /**
    * Proposes a client's request and resolves to the result of applying it. Throws or rejects with an EtcdError:
-   * InvalidAuthToken, RequestTooLarge, TooManyRequests, Timeout, Stopped, or the applier's error.
+   * InvalidAuthToken, RequestTooLarge, TooManyRequests, Timeout, Stopped, or the applier's error. Without `memory`, the
+   * response must be known to be small.
    */
-  propose<K extends Kind & keyof Responses>(caller: Caller, proposal: Proposal<K>): Promise<Responses[K]> {
+  propose<K extends Kind & keyof Responses>(
+    caller: Caller,
+    proposal: Proposal<K>,
+    memory?: ResponseMemory,
+  ): Promise<Responses[K]> {
     // A login creates credentials, so any that come with it are ignored: they may have expired.
     const who = proposal.kind === 'authenticate' ? NOBODY : this.#deps.authenticator.identify(caller);
     if (who instanceof Promise)
-      return who.then((found) => this.#submit(found, proposal, caller)) as Promise<Responses[K]>;
-    return this.#submit(who, proposal, caller) as Promise<Responses[K]>;
+      return who.then((found) => this.#submit(found, proposal, { caller, memory })) as Promise<Responses[K]>;
+    return this.#submit(who, proposal, { caller, memory }) as Promise<Responses[K]>;
   }
 
   /**
@@ -162,7 +175,7 @@ export class ServerCore {
   async proposeInternal(proposal: Proposal, ownTerm?: number): Promise<AnyResponse | undefined> {
     const { authenticator, node } = this.#deps;
     const term = ownTerm ?? (proposal.kind === 'leaseCheckpoint' ? node.term : undefined);
-    return this.#submit(authenticator.self(), proposal, undefined, term);
+    return this.#submit(authenticator.self(), proposal, { ownTerm: term });
   }
 
   /** Proposes a membership change. Resolves once it is applied; rejects with the reason if it is refused. */
@@ -259,7 +272,11 @@ export class ServerCore {
     return command.kind === 'compaction' || command.kind === 'alarm';
   }
 
-  #submit(who: AuthInfo, proposal: Proposal, caller?: Caller, ownTerm?: number): Promise<AnyResponse | undefined> {
+  #submit(
+    who: AuthInfo,
+    proposal: Proposal,
+    { caller, memory, ownTerm }: Submission,
+  ): Promise<AnyResponse | undefined> {
     const { limits, node, proposals, clock } = this.#deps;
     const command = proposal as Command;
     const client = this.#isUrgent(command) ? undefined : caller;
@@ -268,7 +285,7 @@ export class ServerCore {
     const data = encodeProposal(proposal, header);
     if (data.length > limits.requestBytesMax) throw etcdError('RequestTooLarge');
     const startMs = clock.monotonicMs();
-    const outcome = proposals.add(id, command, startMs, data, header, caller);
+    const outcome = proposals.add(id, command, startMs, data, header, caller, memory);
     if (client === undefined) node.propose(id, data, ownTerm);
     else node.proposeFairly({ id, data, command, caller: client, startMs });
     return outcome;

@@ -30,6 +30,11 @@ const LARGE_WRITE_SHARE = 1 / 16;
 /** What remains is the working memory. With less than this, a member cannot pass on requests of the usual size. */
 const WORKING_BYTES_MIN = 40 * MIB;
 
+/** A lease on the leader: its object, its ID, its entries in a map and two heaps, and the copies while those grow. */
+export const LEASE_BYTES = 256;
+/** A new leader restarts all leases in one step. */
+const LEASES_MAX = 1_000_000;
+
 /**
  * A row is in the active layer or the frozen one, and a commit copies the latter into instructions and into pages.
  * A defragmentation suspends commits, and uses their share for its batches.
@@ -90,6 +95,10 @@ export interface MemoryPlan {
   readonly pendingWritesBytes: number;
   /** Beyond this many undelivered bytes in all watch streams, each stream may hold only a little. */
   readonly watchBacklogBytes: number;
+  /** What the values of one write may take on every member, however much the clients hold. */
+  readonly writeBytesMax: number;
+  /** Beyond this many leases, grants are refused. Every member holds all leases, in up to half of the pool. */
+  readonly leasesMax: number;
   /** `clients` and `pending-writes` together, which lend to each other: see MemoryPool. */
   readonly poolBytes: number;
 }
@@ -166,6 +175,8 @@ function divide(
     inflightBytes: share(workingBytes, 1 / 32, 32),
     pendingWritesBytes,
     watchBacklogBytes: share(workingBytes, 1 / 16, 256),
+    writeBytesMax: reserved['large-write'] + share(reserved.garbage, 1 / 2),
+    leasesMax: Math.min(share(poolBytes, 1 / 2 / LEASE_BYTES), LEASES_MAX),
     poolBytes,
   };
 }

@@ -3,7 +3,7 @@
  * members that apply the same entries reach the same state, whatever their clocks say.
  */
 import { must } from '../base/assert.ts';
-import { EMPTY } from '../base/bytes.ts';
+import { EMPTY, compareBytes } from '../base/bytes.ts';
 import { EtcdError, etcdError } from '../base/etcd-error.ts';
 import { AlarmAction, AlarmType, type AlarmRequest, type AlarmResponseInit } from '../gen/rpc.ts';
 import type {
@@ -22,6 +22,7 @@ import { NO_DOWNGRADE } from '../membership/versions.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import type { Cluster } from '../membership/cluster.ts';
 import type { MvccEvent } from '../mvcc/event.ts';
+import { REVISION_BYTES_MAX } from '../mvcc/history.ts';
 import type { StagedTxn } from '../mvcc/staged-txn.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { WriteTxn } from '../mvcc/write-txn.ts';
@@ -33,6 +34,7 @@ import type { Command } from './command.ts';
 import { applyDeleteRange, applyPut, applyTxn } from './kv.ts';
 import type { SegmentedResponse } from './segmented-response.ts';
 import { LEASE_COST_BYTES, isCompactionMark, putCost, txnCost } from './quota-cost.ts';
+import { ANY_RESPONSE, ResponseBudget, ResponseDropped, type ResponseMemory } from './response-memory.ts';
 import { deleteRangeWork, revokeWork, txnWork } from './staged-kv.ts';
 import { LARGE_WRITE_KEYS, isLargeWrite } from './write-size.ts';
 
@@ -48,7 +50,7 @@ export interface ApplierDeps {
   readonly hasRoom: (costBytes: number) => boolean;
   /** All events of one revision, in order, once per revision. */
   readonly onEvents: (revision: number, events: readonly MvccEvent[]) => void;
-  /** Replaces onEvents for a revision with so many events that watchers must read them from history. */
+  /** Replaces onEvents for a revision with so many events or bytes that watchers must read it from history. */
   readonly onLargeRevision: (revision: number, first: Uint8Array, last: Uint8Array) => void;
   /** Whether watchers still need history that a compaction would remove. If so, the compaction waits. Default: never. */
   readonly isHistoryOwed?: (() => boolean) | undefined;
@@ -105,16 +107,23 @@ export class Applier {
    *
    * A large write, or a compaction that has to wait, is returned as a job. No other entry may be applied until the job
    * ends. Its last step makes the whole write visible, so the caller must mark the entry as applied in the same
-   * synchronous step. A job that is closed earlier changes nothing.
+   * synchronous step. A job that is closed earlier changes nothing. If `memory` refuses its response, it applies all
+   * the same, and the result is ResponseDropped.
    */
-  apply(command: Command, nowMs: number, index: number, origin: EntryOrigin | undefined): ApplyResult | EntryJob {
+  apply(
+    command: Command,
+    nowMs: number,
+    index: number,
+    origin: EntryOrigin | undefined,
+    memory: ResponseMemory = ANY_RESPONSE,
+  ): ApplyResult | EntryJob {
     try {
       this.#refuseUnderAlarm(command);
       const { store } = this.#deps.auth;
       if (store.enabled) authorize(store, this.#deps.store, authInfoOf(origin), command);
       const hasRoom = this.#hasRoomFor(command);
       const work = this.#largeWork(command);
-      if (work !== undefined) return new WorkJob(this.#runLarge(work, hasRoom));
+      if (work !== undefined) return new WorkJob(this.#runLarge(work, hasRoom, new ResponseBudget(memory)));
       if (command.kind === 'compaction' && this.#deps.isHistoryOwed?.() === true) return this.#delayed(command.request);
       return this.#resultOf(this.#run(command, nowMs, index), hasRoom);
     } catch (error) {
@@ -133,9 +142,9 @@ export class Applier {
     if (!isLargeWrite(store, command, this.#deps.largeWriteKeys ?? LARGE_WRITE_KEYS)) return undefined;
     switch (command.kind) {
       case 'deleteRange':
-        return { run: (txn) => deleteRangeWork(txn, command.request) };
+        return { run: (txn, budget) => deleteRangeWork(txn, command.request, budget) };
       case 'txn':
-        return { run: (txn) => txnWork(store, txn, this.#leaseExists, command.request) };
+        return { run: (txn, budget) => txnWork(store, txn, this.#leaseExists, command.request, budget) };
       case 'leaseRevoke': {
         const { ID } = command.request;
         if (!lessor.has(ID)) throw etcdError('LeaseNotFound');
@@ -166,11 +175,11 @@ export class Applier {
     };
   }
 
-  *#runLarge({ run, onPublish }: LargeWork, hasRoom: boolean): Work<ApplyResult> {
+  *#runLarge({ run, onPublish }: LargeWork, hasRoom: boolean, budget: ResponseBudget): Work<ApplyResult> {
     const txn = this.#deps.store.beginStaged();
     let isPublished = false;
     try {
-      const segments = yield* run(txn);
+      const segments = yield* run(txn, budget);
       yield* txn.finish();
       // No yield from here on: readers must see the following changes atomically.
       isPublished = true;
@@ -178,7 +187,8 @@ export class Applier {
       onPublish?.();
       const { revision, span } = txn;
       if (span !== undefined) this.#deps.onLargeRevision(revision, span.first, span.last);
-      return this.#resultOf({ header: { revision: txn.revision }, segments }, hasRoom);
+      if (budget.isKept) return this.#resultOf({ header: { revision }, segments }, hasRoom);
+      return hasRoom ? refusalOf(new ResponseDropped(revision)) : this.#resultOf(undefined, hasRoom);
     } catch (error) {
       return refusalOf(error);
     } finally {
@@ -254,8 +264,15 @@ export class Applier {
       return work(txn);
     } finally {
       const events = txn.end();
-      if (events.length > 0) this.#deps.onEvents(txn.revision, events);
+      if (events.length > 1 && txn.changedBytes > REVISION_BYTES_MAX) this.#announceLarge(txn.revision, events);
+      else if (events.length > 0) this.#deps.onEvents(txn.revision, events);
     }
+  }
+
+  /** A few hundred deleted keys are a small write, but their values may not fit into the memory of a prev_kv watcher. */
+  #announceLarge(revision: number, events: readonly MvccEvent[]): void {
+    const keys = events.map(({ key }) => key).sort(compareBytes);
+    this.#deps.onLargeRevision(revision, must(keys[0], 'first key'), must(keys.at(-1), 'last key'));
   }
 
   #compact(request: CompactionRequest): CompactionResponseInit {
@@ -304,7 +321,7 @@ export class Applier {
 
 /** A write that is applied in slices. `run` returns the encoded response without its header. */
 interface LargeWork {
-  readonly run: (txn: StagedTxn) => Work<readonly Uint8Array[]>;
+  readonly run: (txn: StagedTxn, budget: ResponseBudget) => Work<readonly Uint8Array[]>;
   /** Changes state outside the store, atomically with the write. */
   readonly onPublish?: () => void;
 }

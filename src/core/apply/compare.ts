@@ -4,6 +4,7 @@ import { decodeKeyValue } from '../gen/mvccpb.ts';
 import { CompareResult, CompareTarget, type Compare, type RangeRequest } from '../gen/rpc.ts';
 import type { ValueVisitor } from '../mvcc/backend.ts';
 import type { KeyVersion } from '../mvcc/key-index.ts';
+import { BYTES_PER_UNIT } from '../mvcc/visitors.ts';
 import { rangeOf } from './range-of.ts';
 
 /** Reads the state as it was before the txn. */
@@ -43,6 +44,8 @@ export function holds(compare: Compare, reader: CompareReader): boolean {
 
 /** Evaluates a comparison incrementally, as a visitor of the KeyValues in its range. */
 export class RangeComparison implements ValueVisitor {
+  /** The work so far, in the units of a job. */
+  units = 1;
   readonly #compare: Compare;
   #keys = 0;
   #allHold = true;
@@ -54,6 +57,7 @@ export class RangeComparison implements ValueVisitor {
   /** An encoded KeyValue. */
   take(bytes: Uint8Array, start: number, end: number): void {
     this.#keys++;
+    this.units += (end - start) / BYTES_PER_UNIT;
     this.#allHold &&= subjectHolds(this.#compare, decodeKeyValue(bytes.subarray(start, end)));
   }
 

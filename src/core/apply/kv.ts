@@ -16,6 +16,7 @@ import type {
   TxnRequest,
   TxnResponseInit,
 } from '../gen/rpc.ts';
+import { fetchKeyValue } from '../mvcc/range.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { WriteTxn } from '../mvcc/write-txn.ts';
 import { runToEnd } from '../ports/job.ts';
@@ -28,18 +29,16 @@ export function applyPut(txn: WriteTxn, leaseExists: LeaseExists, request: PutRe
   return putInTxn(txn, request);
 }
 
-export function putInTxn(txn: WriteTxn, request: PutRequest): PutResponseInit {
-  const needsOld = request.prevKv || request.ignoreValue || request.ignoreLease;
-  const old = needsOld ? txn.get(request.key) : undefined;
-  let { value, lease } = request;
-  if (request.ignoreValue || request.ignoreLease) {
-    if (old === undefined) throw etcdError('KeyNotFound');
-    const kv = decodeKeyValue(old);
-    if (request.ignoreValue) value = kv.value;
-    if (request.ignoreLease) lease = kv.lease;
-  }
-  txn.put(request.key, value, lease);
-  return { header: { revision: txn.revision }, prevKv: request.prevKv ? old : undefined };
+/** Without `isAnswered`, the response lacks prev_kv. */
+export function putInTxn(txn: WriteTxn, request: PutRequest, isAnswered = true): PutResponseInit {
+  const { key, prevKv, ignoreValue, ignoreLease } = request;
+  const version = prevKv || ignoreValue || ignoreLease ? txn.versionOf(key) : undefined;
+  if (version === undefined && (ignoreValue || ignoreLease)) throw etcdError('KeyNotFound');
+  const returnsOld = prevKv && isAnswered;
+  const old = version !== undefined && (returnsOld || ignoreValue) ? fetchKeyValue(txn.reader, version) : undefined;
+  const value = ignoreValue && old !== undefined ? decodeKeyValue(old).value : request.value;
+  txn.put(key, value, ignoreLease && version !== undefined ? version.lease : request.lease);
+  return { header: { revision: txn.revision }, prevKv: returnsOld ? old : undefined };
 }
 
 export function applyDeleteRange(txn: WriteTxn, request: DeleteRangeRequest): DeleteRangeResponseInit {

@@ -8,6 +8,7 @@
 import { intervalHolds, intervalOf } from '../auth/key-interval.ts';
 import { toBinaryString } from '../base/bytes.ts';
 import { etcdError } from '../base/etcd-error.ts';
+import { CompareTarget } from '../gen/rpc.ts';
 import type { Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } from '../gen/rpc.ts';
 import { StagedTxn } from '../mvcc/staged-txn.ts';
 import type { MvccStore } from '../mvcc/store.ts';
@@ -47,7 +48,7 @@ export function* planTxn(store: Revisions, txn: WriteTxn, leaseExists: LeaseExis
     if (op.requestRange !== undefined) checkRangeRevision(store, op.requestRange);
     if (op.requestPut !== undefined) checkPut(txn, leaseExists, op.requestPut, earlier);
     earlier?.add(op);
-    yield 1 + (earlier?.takeRangeChecks() ?? 0) / RANGE_CHECKS_PER_UNIT;
+    yield 1 + (earlier?.takeUnits() ?? 0);
   }
   txn.endReads();
   return path;
@@ -58,8 +59,9 @@ function* choosePath(txn: WriteTxn, request: TxnRequest, ops: RequestOp[]): Work
   let succeeded = true;
   for (const compare of request.compare) {
     yield 1;
-    // Only a staged txn can pause inside a range. The ranges of any other txn are short: see isLargeWrite.
-    const isSliced = compare.rangeEnd.length > 0 && txn instanceof StagedTxn;
+    // Only a staged txn can pause, and it compares values in place. Any other txn reads little: see isLargeWrite.
+    const readsValues = compare.rangeEnd.length > 0 || compare.target === CompareTarget.VALUE;
+    const isSliced = readsValues && txn instanceof StagedTxn;
     succeeded = isSliced ? yield* compareInSlices(txn, compare) : holds(compare, txn);
     if (!succeeded) break;
   }
@@ -74,6 +76,7 @@ function* choosePath(txn: WriteTxn, request: TxnRequest, ops: RequestOp[]): Work
 function* compareInSlices(txn: StagedTxn, compare: Compare): Work<boolean> {
   const comparison = new RangeComparison(compare);
   yield* txn.rangeWork(rangeOf(compare.key, compare.rangeEnd), comparison);
+  yield comparison.units;
   return comparison.holds;
 }
 
@@ -93,7 +96,8 @@ function checkPut(
   if (request.lease !== 0n && !leaseExists(request.lease)) throw etcdError('LeaseNotFound');
   if (!needsExistingKey(request)) return;
   // etcd's check misses a key that an earlier nested txn deletes, and etcd then panics. quorate rejects the txn.
-  if (earlier?.isDeleted(request.key) === true || txn.get(request.key) === undefined) throw etcdError('KeyNotFound');
+  if (earlier?.isDeleted(request.key) === true || txn.versionOf(request.key) === undefined)
+    throw etcdError('KeyNotFound');
 }
 
 function needsExistingKey(put: PutRequest | undefined): boolean {
@@ -101,7 +105,7 @@ function needsExistingKey(put: PutRequest | undefined): boolean {
 }
 
 /** Indexes the writes checked so far, to find the last write of a key without scanning every operation. */
-class EarlierWrites {
+export class EarlierWrites {
   /** The last single-key write of each key. `at` is the position of the operation in the path. */
   readonly #singles = new Map<string, { readonly isDelete: boolean; readonly at: number }>();
   readonly #rangeDeletes: { readonly request: DeleteRangeRequest; readonly at: number }[] = [];
@@ -128,10 +132,15 @@ class EarlierWrites {
     return single?.isDelete === true;
   }
 
-  /** The number of range deletes that isDeleted has examined since the last call. */
-  takeRangeChecks(): number {
+  /** Whether `key` was put or deleted. */
+  has(key: Uint8Array): boolean {
+    return this.#count > 0 && (this.#singles.has(toBinaryString(key)) || this.isDeleted(key));
+  }
+
+  /** The work of the range deletes that isDeleted has examined since the last call. */
+  takeUnits(): number {
     const checks = this.#rangeChecks;
     this.#rangeChecks = 0;
-    return checks;
+    return checks / RANGE_CHECKS_PER_UNIT;
   }
 }

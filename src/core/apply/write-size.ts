@@ -1,11 +1,19 @@
-/** Decides whether a write is so large that it must be applied in slices. */
+/** Decides whether a write is so large that it must be applied in slices: by its keys, or by the values that it reads. */
+import { EMPTY } from '../base/bytes.ts';
+import { CompareTarget, SortTarget } from '../gen/rpc.ts';
 import type { RangeRequest, RequestOp, TxnRequest } from '../gen/rpc.ts';
-import { scanEnd } from '../mvcc/live-scan.ts';
+import { END, liveScan, scanEnd } from '../mvcc/live-scan.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { Command } from './command.ts';
+import { rangeOf } from './range-of.ts';
 
 /** Writes that touch more keys are applied in slices. Smaller ones take a few milliseconds at most. */
 export const LARGE_WRITE_KEYS = 512;
+
+/** Writes that read more of stored values are applied in slices, which lets a member drop their response. */
+const LARGE_WRITE_BYTES = 4 << 20;
+/** The size of this many values is not looked up. Kubernetes' writes read one. */
+const FEW_VALUES = 3;
 
 /** The weight of a key whose value is also read, because values may be large. */
 const KEYS_PER_VALUE = 8;
@@ -18,6 +26,84 @@ const KEYS_PER_VALUE = 8;
 const KEYS_OF_HISTORY = Number.MAX_SAFE_INTEGER;
 
 export function isLargeWrite(store: MvccStore, command: Command, keysMax: number): boolean {
+  return (
+    hasManyKeys(store, command, keysMax) ||
+    (readsManyValues(command) && readBytesOf(store, command) > LARGE_WRITE_BYTES)
+  );
+}
+
+/** Decides from the request alone. If not, the write needs no more memory than a few requests do. */
+export function readsManyValues(command: Command): boolean {
+  let values = 0;
+  forEachRead(command, (read) => {
+    if (read.rangeEnd.length === 0) values++;
+    else values += read.limit > 0 && !isSortedByValue(read) ? read.limit : Infinity;
+  });
+  return values > FEW_VALUES;
+}
+
+/** The number of puts with `ignore_value`, in all branches. */
+export function keptValuesOf(command: Command): number {
+  let values = 0;
+  if (command.kind === 'txn')
+    forEachOp(command.request, ({ requestPut: put }) => (values += put?.ignoreValue === true ? 1 : 0));
+  return values;
+}
+
+/** Such a range holds all values of its interval, whatever its limit. */
+export function isSortedByValue({ sortTarget }: RangeRequest): boolean {
+  return sortTarget === SortTarget.VALUE;
+}
+
+/** An upper bound, for a write with few keys. Each read may also see the values that the txn has put. */
+function readBytesOf(store: MvccStore, command: Command): number {
+  const { reader, currentRev } = store;
+  const storedBytesOf = (key: Uint8Array, revision: number): number => store.versionAt(key, revision)?.valueBytes ?? 0;
+  let [bytes, putBytes] = [0, 0];
+  if (command.kind === 'txn') forEachOp(command.request, ({ requestPut: put }) => (putBytes += put?.value.length ?? 0));
+  forEachRead(command, ({ key, rangeEnd, revision }) => {
+    bytes += putBytes;
+    if (revision > 0) return void (bytes += storedBytesOf(key, Math.min(revision, currentRev)));
+    const scan = liveScan(reader, key, scanEnd(key, rangeEnd), currentRev, currentRev);
+    while (scan.advance() !== END) bytes += scan.key.length + scan.version().valueBytes;
+    scan.close();
+  });
+  return bytes;
+}
+
+/** Visits what the write returns, compares or keeps of stored keys, in all branches. */
+function forEachRead(command: Command, visit: (read: RangeRequest) => void): void {
+  if (command.kind === 'deleteRange' && command.request.prevKv)
+    visit(rangeOf(command.request.key, command.request.rangeEnd));
+  if (command.kind !== 'txn') return;
+  const visitCompares = ({ compare }: TxnRequest): void => {
+    for (const { key, rangeEnd, target } of compare) {
+      if (rangeEnd.length > 0 || target === CompareTarget.VALUE) visit(rangeOf(key, rangeEnd));
+    }
+  };
+  visitCompares(command.request);
+  forEachOp(
+    command.request,
+    ({ requestPut: put, requestDeleteRange: deletion, requestRange: range, requestTxn: txn }) => {
+      if (put !== undefined && (put.prevKv || put.ignoreValue)) visit(rangeOf(put.key, EMPTY));
+      if (deletion?.prevKv === true) visit(rangeOf(deletion.key, deletion.rangeEnd));
+      if (range !== undefined && !range.countOnly) visit(range);
+      if (txn !== undefined) visitCompares(txn);
+    },
+  );
+}
+
+/** Visits the operations of all branches, and those of nested txns. */
+function forEachOp({ success, failure }: TxnRequest, visit: (op: RequestOp) => unknown): void {
+  for (const ops of [success, failure]) {
+    for (const op of ops) {
+      visit(op);
+      if (op.requestTxn !== undefined) forEachOp(op.requestTxn, visit);
+    }
+  }
+}
+
+function hasManyKeys(store: MvccStore, command: Command, keysMax: number): boolean {
   switch (command.kind) {
     case 'deleteRange': {
       const { key, rangeEnd, prevKv } = command.request;

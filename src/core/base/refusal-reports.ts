@@ -9,7 +9,7 @@ export const RECENT_REFUSAL_SECONDS = 600;
 export const CAPACITY_REMEDIES: Readonly<Record<string, string>> = {
   connections: 'raise its memory limit and its limit on open files, or open fewer connections',
   memory: 'raise its memory limit, or have clients read their responses promptly',
-  'response-size': 'raise its memory limit, or read the range in pages',
+  'response-size': 'raise its memory limit, or read and delete large ranges in parts',
   'pending-requests': 'raise its memory limit, check its disk and CPU, or send fewer requests at once',
   watches: 'raise its memory limit, or open fewer watches',
 };

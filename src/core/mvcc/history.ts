@@ -6,6 +6,9 @@ import type { ScanCursor, ScanReader } from './overlay.ts';
 import type { PreviousVersions } from './previous-versions.ts';
 import { Revision, encodeRevision, revisionMain } from './revision.ts';
 
+/** A revision whose events have more bytes is read, and sent to watchers, in parts. A single change never is. */
+export const REVISION_BYTES_MAX = 4 << 20;
+
 /** All changes that are left of one main revision, in order. */
 export interface RevisionEvents {
   readonly revision: number;
@@ -16,7 +19,7 @@ export interface HistorySlice {
   readonly revisions: readonly RevisionEvents[];
   /**
    * The revision at which the next slice starts; all earlier changes have been returned. It equals this slice's start
-   * if that revision has too many changes for a slice: see readRevisionPart.
+   * if that revision is too large for a slice: see readRevisionPart.
    */
   readonly nextRevision: number;
 }
@@ -39,7 +42,7 @@ export interface HistoryLimits {
   /** A slice ends at the first revision boundary after this many changes, or after `bytesMax` bytes. */
   readonly rowsMax: number;
   readonly bytesMax?: number | undefined;
-  /** A revision with more changes is left out, and ends the slice. */
+  /** If set, a revision with more changes, or above REVISION_BYTES_MAX, is left out, and ends the slice. */
   readonly revisionRowsMax?: number | undefined;
 }
 
@@ -49,7 +52,7 @@ export interface HistorySink {
   begin(main: number): void;
   /** Takes the row that the cursor is on. Returns the bytes of its value. */
   add(cursor: ScanCursor): number;
-  /** Discards the rows since the last begin(), because that revision has too many changes. */
+  /** Discards the rows since the last begin(), because that revision is too large. */
   drop(): void;
 }
 
@@ -67,6 +70,8 @@ export function walkHistory(
   if (fromRevision < source.compactRev) throw etcdError('Compacted');
   let revision = 0;
   let revisionRows = 0;
+  let bytesBeforeRevision = 0;
+  const revisionBytesMax = revisionRowsMax === Infinity ? Infinity : REVISION_BYTES_MAX;
   const cursor = source.reader.cursor('rev');
   let found = cursor.seek(encodeRevision(Math.max(fromRevision, 0), 0));
   let nextRevision = Math.max(source.currentRev + 1, fromRevision);
@@ -81,9 +86,10 @@ export function walkHistory(
       }
       revision = main;
       revisionRows = 0;
+      bytesBeforeRevision = bytes;
       sink.begin(main);
     }
-    if (revisionRows === revisionRowsMax) {
+    if (revisionRows === revisionRowsMax || bytes - bytesBeforeRevision > revisionBytesMax) {
       sink.drop();
       nextRevision = main;
       break;
@@ -117,8 +123,8 @@ export function readHistory(source: HistorySource, fromRevision: number, limits:
 }
 
 /**
- * Up to `rowsMax` changes of one main revision, from sub revision `fromSub` on. `previous` holds the previous versions
- * of their keys, if known.
+ * Up to `rowsMax` changes, or about REVISION_BYTES_MAX, of one main revision, from sub revision `fromSub` on. `previous`
+ * holds the previous versions of their keys, if known.
  */
 export function readRevisionPart(
   reader: ScanReader,
@@ -131,10 +137,12 @@ export function readRevisionPart(
   const cursor = reader.cursor('rev');
   let found = cursor.seek(encodeRevision(revision, fromSub));
   const row = new Revision();
-  for (; found; found = cursor.next()) {
+  for (let bytes = 0; found; found = cursor.next()) {
     cursor.visitKey(row);
-    if (row.main !== revision || events.length >= rowsMax) break;
-    events.push(toEvent(row, cursor.value, previous));
+    if (row.main !== revision || events.length >= rowsMax || bytes >= REVISION_BYTES_MAX) break;
+    const { value } = cursor;
+    bytes += value.length;
+    events.push(toEvent(row, value, previous));
   }
   const nextSub = found && row.main === revision ? row.sub : undefined;
   cursor.close();

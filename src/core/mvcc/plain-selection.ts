@@ -98,7 +98,8 @@ export class PlainSelection implements Selection {
   }
 
   #fetchKey(reader: Reader, { key, version }: SelectedKey): void {
-    if (this.#query.keysOnly) this.#give(withoutValue(key, version));
+    if (this.#visitor?.takeKey !== undefined) this.#visitor.takeKey(key, version);
+    else if (this.#query.keysOnly) this.#give(withoutValue(key, version));
     else if (this.#visitor === undefined) this.kvs.push(fetchKeyValue(reader, version));
     else visitKeyValue(reader, version, this.#visitor);
   }

@@ -62,6 +62,8 @@ export interface KeyValueTaker extends ValueVisitor {
    * `count` and `more` meaningless.
    */
   takesMore?(): boolean;
+  /** Replaces take() in a keys-only range, for a caller that needs the size of the values. */
+  takeKey?(key: Uint8Array, version: KeyVersion): void;
 }
 
 export interface SelectedKey {

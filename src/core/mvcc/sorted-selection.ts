@@ -5,7 +5,7 @@
 import { must, unreachable } from '../base/assert.ts';
 import { EMPTY, copyBytes } from '../base/bytes.ts';
 import { etcdError } from '../base/etcd-error.ts';
-import type { Reader, ValueVisitor } from './backend.ts';
+import type { Reader } from './backend.ts';
 import type { KeyVersion } from './key-index.ts';
 import type { LiveScan } from './live-scan.ts';
 import type { Part } from './parts.ts';
@@ -15,6 +15,7 @@ import {
   visitKeyValue,
   withoutValue,
   type Demand,
+  type KeyValueTaker,
   type RangeQuery,
   type RangeSource,
   type RemainingWork,
@@ -34,7 +35,7 @@ const TARGET_MOD = 3;
 const TARGET_VALUE = 4;
 
 /** The approximate memory of one key that waits to be sorted. */
-const SELECTED_BYTES = 200;
+export const SELECTED_BYTES = 200;
 
 export function isInScanOrder({ sortTarget, sortOrder }: RangeQuery): boolean {
   return sortTarget === TARGET_KEY && sortOrder !== DESCEND;
@@ -45,7 +46,7 @@ export class SortedSelection implements Selection, RemainingWork {
   more = false;
   readonly #query: RangeQuery;
   readonly #order: Order;
-  readonly #visitor: ValueVisitor | undefined;
+  readonly #visitor: KeyValueTaker | undefined;
   #phase: 'scan' | 'load' | 'sort' | 'fetch' | 'done' = 'scan';
   /** Live keys at the beginning of the scan that are still to be passed over. */
   #skipped = 0;
@@ -60,7 +61,7 @@ export class SortedSelection implements Selection, RemainingWork {
   #keptBytes = 0;
   #sort: SlicedSort<number> | undefined;
 
-  constructor(query: RangeQuery, visitor: ValueVisitor | undefined) {
+  constructor(query: RangeQuery, visitor: KeyValueTaker | undefined) {
     this.#query = query;
     this.#order = orderOf(query);
     this.#visitor = visitor;
@@ -182,7 +183,10 @@ export class SortedSelection implements Selection, RemainingWork {
     while (meter.units < units && this.#at < this.#indexes.length) {
       const index = this.#indexes[this.#at++] as number;
       const selected = this.#selected[index] as SelectedKey;
-      if (this.#query.keysOnly) {
+      if (this.#visitor?.takeKey !== undefined) {
+        meter.units++;
+        this.#visitor.takeKey(selected.key, selected.version);
+      } else if (this.#query.keysOnly) {
         const kv = withoutValue(selected.key, selected.version);
         meter.take(kv, 0, kv.length);
       } else if (this.#values === undefined) visitKeyValue(reader, selected.version, meter);

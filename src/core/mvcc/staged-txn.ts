@@ -63,9 +63,8 @@ export class StagedTxn extends WriteTxn {
     return workOf(new RangeJob(this, query, { visitor }), KEYS_PER_STEP);
   }
 
-  /** As deleteRange, in slices. `visitor` gets the deleted KeyValues in key order, which also counts as a range. */
+  /** As deleteRange, in slices. `visitor` gets the deleted KeyValues in key order. */
   *deleteRangeWork(key: Uint8Array, rangeEnd: Uint8Array, visitor?: ValueVisitor): Work<number> {
-    if (visitor !== undefined) this.countRange();
     if (rangeEnd.length === 0) {
       const version = visitor && this.getVersion(key);
       if (version !== undefined) visitKeyValue(this.reader, version, visitor as ValueVisitor);

@@ -58,6 +58,7 @@ export class WriteTxn implements RangeSource {
   readonly #events: MvccEvent[] | undefined;
   #changes = 0;
   #ended = false;
+  #replacedBytes = 0;
   /** The last lookup, until the next change. A guarded update looks its key up for the comparison and for the put. */
   #found: { readonly key: Uint8Array; readonly version: KeyVersion | undefined } | undefined;
   readonly #tally: Writable<OperationTally> = { ranges: 0, puts: 0, deletes: 0, putBytes: 0, versionSum: 0 };
@@ -76,6 +77,11 @@ export class WriteTxn implements RangeSource {
   /** The revision that reads see and response headers report. It is one higher once the transaction has written. */
   get revision(): number {
     return this.#changes === 0 ? this.#begin : this.#begin + 1;
+  }
+
+  /** The size of the values that it has put, replaced and deleted. A watcher with prev_kv gets them all. */
+  get changedBytes(): number {
+    return this.#tally.putBytes + this.#replacedBytes;
   }
 
   get currentRev(): number {
@@ -258,6 +264,7 @@ export class WriteTxn implements RangeSource {
   /** Returns the change's sub revision. */
   #beginChange(previous: KeyVersion | undefined): number {
     this.#found = undefined;
+    this.#replacedBytes += previous?.valueBytes ?? 0;
     this.#host.links.add(this.#begin + 1, this.#changes, previous);
     return this.#changes++;
   }

@@ -1,5 +1,6 @@
 import { assert } from '../base/assert.ts';
 import type { MvccEvent } from '../mvcc/event.ts';
+import { REVISION_BYTES_MAX } from '../mvcc/history.ts';
 import type { FanOut } from './fan-out.ts';
 import { LargeRound, type LargeRoundDeps } from './large-round.ts';
 import { Matched } from './matched.ts';
@@ -70,7 +71,7 @@ export class CatchUp {
   /** Replaces #round for a revision with too many events for one slice. */
   #large: LargeRound | undefined;
   #rounds = 0;
-  /** The next batch is being read on another thread. There is nothing to do until it arrives. */
+  /** The next batch is being read on another thread, or a large round waits for memory. There is nothing to do. */
   isWaiting = false;
 
   constructor(
@@ -80,6 +81,7 @@ export class CatchUp {
     registry: WatcherRegistry,
     fanOut: FanOut,
     options: CatchUpOptions,
+    host: Pick<LargeRoundDeps, 'memory' | 'onMemory'>,
   ) {
     const { responseBytesMax, fragmentBytes, revisionEventsMax } = options;
     this.#history = history;
@@ -100,6 +102,7 @@ export class CatchUp {
       roundBytesMax,
       eventsPerStep: revisionEventsMax,
       onSent,
+      ...host,
     };
   }
 
@@ -111,8 +114,7 @@ export class CatchUp {
     if (this.#round !== undefined && this.#history.compactRev > this.#round.compactRevMax) this.abandon();
     while (units > 0 && unsynced.size > 0 && !this.isWaiting) {
       if (this.#large !== undefined) {
-        units -= this.#large.step(currentRev);
-        if (this.#large.isOver) this.#large = undefined;
+        units -= this.#stepLarge(this.#large, currentRev);
         continue;
       }
       if (this.#round === undefined) units -= this.#begin(Math.min(unitsMax, ROUND_ROWS_MAX), currentRev);
@@ -126,7 +128,18 @@ export class CatchUp {
   abandon(): void {
     for (const group of this.#round?.groups ?? []) group.matched = undefined;
     this.#round = undefined;
+    this.#large?.close();
     this.#large = undefined;
+  }
+
+  /** Returns the units used. */
+  #stepLarge(large: LargeRound, currentRev: number): number {
+    const units = large.isWaiting ? 0 : large.step(currentRev);
+    if (large.isOver) this.abandon();
+    this.isWaiting = large.isWaiting;
+    // Pending writes may hold the memory, so applying must not wait for this round.
+    if (large.isWaiting) this.#registry.dropOwed();
+    return units;
   }
 
   /** Reads and matches the next batch. Returns the units used. */
@@ -142,11 +155,11 @@ export class CatchUp {
     this.#rounds++;
     const { from, chunk } = next;
     assert(chunk.nextRev >= from, 'history goes back', { from, nextRev: chunk.nextRev });
-    if (chunk.nextRev === from) {
+    const { matches, to, bytes } = this.#match(chunk, from, currentRev);
+    if (to === from) {
       this.#large = new LargeRound(this.#largeDeps, this.#rounds, from);
       return 1 + this.#largeDeps.eventsPerStep;
     }
-    const { matches, to, bytes } = this.#match(chunk, from, currentRev);
     const lastHeaderRev = to > currentRev ? currentRev : undefined;
     const groups: RangeGroup[] = [];
     for (const { event, groups: matching } of matches) {
@@ -202,8 +215,8 @@ export class CatchUp {
   }
 
   /**
-   * Matches events to groups. `to` is the first revision not covered; it is lowered if the round is too large. `bytes`
-   * is the size of the events that need their previous values.
+   * Matches events to groups. `to` is the first revision not covered; it is lowered if the round or a revision is too
+   * large. `bytes` is the size of the events that need their previous values.
    */
   #match(chunk: HistoryChunk, from: number, currentRev: number): { matches: Match[]; to: number; bytes: number } {
     const matches: Match[] = [];
@@ -211,6 +224,7 @@ export class CatchUp {
     let references = 0;
     let bytes = 0;
     let last = from;
+    let [matchesBeforeLast, bytesBeforeLast] = [0, 0];
     const { fieldOf } = chunk;
     const prevFromByType: Map<RangeGroup, number>[] = [];
     for (const [i, event] of chunk.events.entries()) {
@@ -219,6 +233,12 @@ export class CatchUp {
       if (main >= to) break;
       const isFull = references >= ROUND_REFERENCES_MAX || bytes >= ROUND_WITH_PREV_BYTES_MAX;
       if (main > last && isFull) return { matches, to: main, bytes };
+      if (main > last) {
+        matchesBeforeLast = matches.length;
+        bytesBeforeLast = bytes;
+      } else if (bytes - bytesBeforeLast > REVISION_BYTES_MAX) {
+        return { matches: matches.slice(0, matchesBeforeLast), to: main, bytes };
+      }
       last = main;
       const groups: RangeGroup[] = [];
       this.#registry.unsyncedIndex.match(event.key, groups);

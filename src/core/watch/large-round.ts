@@ -1,10 +1,14 @@
 /**
- * Delivers one revision that has too many events for a slice to all watchers whose next revision it is. The events are
+ * Delivers one revision that is too large for a slice to all watchers whose next revision it is. The events are
  * read, matched and encoded in slices. Each watcher then gets one response, or fragments if it asked for them.
+ *
+ * A revision is never split, so a response must fit into the memory as a whole. If the memory is in use, the round drops
+ * its responses, waits, and starts again. If a response can never fit, its watchers are cancelled as compacted at the
+ * next revision, which makes their clients list again.
  */
 import type { MvccEvent } from '../mvcc/event.ts';
 import { EventsBody, type Fragment } from './events-body.ts';
-import { READ_BYTES_PER_UNIT, type WatchHistory } from './ports.ts';
+import { READ_BYTES_PER_UNIT, type RevisionMemory, type WatchHistory } from './ports.ts';
 import type { WatchResponseEncoder } from './watch-response-encoder.ts';
 import type { WatcherRegistry } from './watcher-registry.ts';
 import { isFiltered, PREV_KV } from './variant.ts';
@@ -23,6 +27,10 @@ export interface LargeRoundDeps {
   /** Limits the total size of a round's responses. Beyond it, some watchers are deferred to a later round. */
   readonly roundBytesMax: () => number;
   readonly eventsPerStep: number;
+  /** undefined: any size fits. */
+  readonly memory: () => RevisionMemory | undefined;
+  /** Called when a round no longer waits for memory. */
+  readonly onMemory: () => void;
   /** Called with the number of events that were passed to a stream. */
   readonly onSent: (events: number) => void;
 }
@@ -31,6 +39,8 @@ export interface LargeRoundDeps {
 type Bodies = (EventsBody | undefined)[];
 
 export class LargeRound {
+  /** It waits for memory, and must not be stepped. */
+  isWaiting = false;
   readonly #deps: LargeRoundDeps;
   readonly #number: number;
   readonly #revision: number;
@@ -61,6 +71,11 @@ export class LargeRound {
     return this.#nextSub === undefined && this.#at === this.#watchers.length;
   }
 
+  /** Call when the round is over or abandoned. */
+  close(): void {
+    this.#deps.memory()?.release();
+  }
+
   /** Returns the units used. */
   step(currentRev: number): number {
     // A compaction between two steps deletes events that have not been read yet.
@@ -82,6 +97,7 @@ export class LargeRound {
     let at = 0;
     while (at < events.length && bytes < STEP_BYTES_MAX) bytes += this.#match(events[at++] as MvccEvent);
     this.#nextSub = events[at]?.sub ?? nextSub;
+    this.#findMemory();
     return (
       1 + Math.max(events.length * (this.#wantsPrev ? UNITS_PER_PREV : 1), Math.floor(bytes / READ_BYTES_PER_UNIT))
     );
@@ -108,6 +124,43 @@ export class LargeRound {
     found.length = 0;
     if (this.#bytes > this.#deps.roundBytesMax() && this.#bodies.size > 1) this.#deferLastGroup();
     return prev?.kv?.length ?? 0;
+  }
+
+  #findMemory(): void {
+    const memory = this.#deps.memory();
+    if (memory === undefined) return;
+    while (memory.isTooLarge(this.#bytes)) this.#dropLargestBody(memory);
+    if (this.#bodies.size === 0) this.#nextSub = undefined;
+    if (memory.tryGrow(this.#bytes)) return;
+    this.isWaiting = true;
+    memory.wait(this.#bytes, () => {
+      this.isWaiting = false;
+      this.#deps.onMemory();
+    });
+    this.#bodies.clear();
+    this.#bytes = 0;
+    this.#nextSub = 0;
+    for (const watcher of this.#watchers) if (watcher.round === this.#number) this.#bodyOf(watcher);
+  }
+
+  /** Cancels its watchers, or defers them to a later round if the body might fit alone. */
+  #dropLargestBody(memory: RevisionMemory): void {
+    const { group, bodies, variant, bytes } = [...this.#bodies]
+      .flatMap(([group, bodies]) =>
+        bodies.map((body, variant) => ({ group, bodies, variant, bytes: body?.bytes ?? 0 })),
+      )
+      .reduce((largest, next) => (next.bytes > largest.bytes ? next : largest));
+    const isHopeless = bytes === this.#bytes || memory.isTooLarge(bytes);
+    bodies[variant] = undefined;
+    if (bodies.every((body) => body === undefined)) this.#bodies.delete(group);
+    this.#bytes -= bytes;
+    memory.release();
+    const watchers = group.watchers.filter((watcher) => watcher.round === this.#number && watcher.variant === variant);
+    for (const watcher of watchers) {
+      if (isHopeless) watcher.stream.cancelCompacted(watcher, this.#revision + 1);
+      else watcher.round = 0;
+    }
+    if (isHopeless && watchers.length > 0) memory.noteCancelled(this.#revision, watchers.length);
   }
 
   /** Defers the group that was added last to a later round. */

@@ -11,7 +11,7 @@ export const READ_BYTES_PER_UNIT = 4096;
 export interface HistoryChunk {
   /** All events from `fromRev` up to but without `nextRev`, in order of (main, sub). Those that no watcher needs may be missing. */
   readonly events: readonly MvccEvent[];
-  /** The first revision not covered. If it equals `fromRev`, that revision has too many events: see readPart. */
+  /** The first revision not covered. If it equals `fromRev`, that revision is too large: see readPart. */
   readonly nextRev: number;
   /** The WatchResponse field of the event at this index, if it is already encoded. */
   readonly fieldOf?: ((event: number, withPrev: boolean) => Encoded | undefined) | undefined;
@@ -27,7 +27,7 @@ export interface WatchHistory {
   /**
    * Reads complete revisions from `fromRev` on (compactRev <= fromRev <= currentRev). Stops after about `unitsMax`
    * events (a few hundred if a worker reads them) or `bytesMax` bytes, and before the first revision with more than
-   * `revisionEventsMax` events. `wantsPrev` announces that prev_kv will be needed too.
+   * `revisionEventsMax` events or REVISION_BYTES_MAX. `wantsPrev` announces that prev_kv will be needed too.
    *
    * Returns undefined while a worker is reading them. The hub's catchUp must be called again once they have arrived.
    */
@@ -51,6 +51,21 @@ export interface WatchHistory {
    * progress.
    */
   prevKv(event: MvccEvent): Uint8Array | undefined;
+}
+
+/** The memory for the responses of one large revision, while they are built. */
+export interface RevisionMemory {
+  /** Whether others may be waiting for what it holds. */
+  readonly isHeld: boolean;
+  /** Whether no wait would free this much. */
+  isTooLarge(bytes: number): boolean;
+  /** Returns whether the responses may take this much in all. */
+  tryGrow(bytes: number): boolean;
+  /** The responses were dropped at this size. Calls `resume` once it holds more, and not synchronously. */
+  wait(bytes: number, resume: () => void): void;
+  /** Also ends a wait. */
+  release(): void;
+  noteCancelled(revision: number, watchers: number): void;
 }
 
 /** What goes into response headers besides the revision. */

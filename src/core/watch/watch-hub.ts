@@ -10,7 +10,7 @@
  * - **Resumable**: a new watch that starts one after the last revision seen (of an event, or of any response's header)
  *   continues without a gap.
  * - **Reliable**: no event between the first and the last seen is missing. If a compaction removes events that a watcher
- *   still needs, the watcher is cancelled and its client is notified.
+ *   still needs, or one revision's events cannot fit into the memory, the watcher is cancelled and its client is notified.
  * - **Bookmarkable**: a progress notice at revision R comes after every event up to R.
  * - **prev_kv exact**: what an event carries is the value just before it, whenever that revision is still readable.
  * - **Create and modify exact**: an event's create_revision, mod_revision and version are those of its own revision.
@@ -29,7 +29,7 @@ import { CatchUp } from './catch-up.ts';
 import { FanOut } from './fan-out.ts';
 import { Matched } from './matched.ts';
 import { MissedHistory } from './missed-history.ts';
-import { type HeaderSource, type WatchAuthorizer, type WatchHistory, type WatchSink } from './ports.ts';
+import type { HeaderSource, RevisionMemory, WatchAuthorizer, WatchHistory, WatchSink } from './ports.ts';
 import { WatchResponseEncoder } from './watch-response-encoder.ts';
 import { SharedEvent } from './shared-event.ts';
 import { WatcherRegistry } from './watcher-registry.ts';
@@ -92,6 +92,8 @@ export interface WatchMemory {
   /** Calls `resume` once, when the memory is no longer short. */
   whenAvailable(resume: () => void): void;
   setWatchBytes(bytes: number): void;
+  /** Default: a revision of any size is delivered. */
+  readonly largeRevision?: RevisionMemory;
 }
 
 /** The memory of a watcher and its entry in an index, besides its keys. */
@@ -137,7 +139,10 @@ export class WatchHub {
     this.#encoder = new WatchResponseEncoder(headers);
     this.#fanOut = new FanOut(this.#registry, options.fragmentBytes);
     this.#missed = new MissedHistory(history, this.#registry, options.missedIndexBytesMax);
-    this.#catchUp = new CatchUp(history, this.#missed, this.#encoder, this.#registry, this.#fanOut, options);
+    this.#catchUp = new CatchUp(history, this.#missed, this.#encoder, this.#registry, this.#fanOut, options, {
+      memory: () => this.memory?.largeRevision,
+      onMemory: wake,
+    });
     this.#currentRev = history.currentRev;
     this.#host = this.#makeHost();
   }
@@ -176,7 +181,7 @@ export class WatchHub {
   }
 
   /**
-   * As notify, for a revision with so many events that watchers read them from history, in slices. All changed keys lie
+   * As notify, for a revision with so many events or bytes that watchers read it from history, in slices. All changed keys lie
    * between `first` and `last`, so watchers of other keys stay synced.
    */
   notifyLarge(revision: number, first: Uint8Array, last: Uint8Array): void {
@@ -218,6 +223,8 @@ export class WatchHub {
    */
   checkMemory(): boolean {
     if (this.memory?.isShort !== true || !this.behind) return false;
+    // Only finishing that round returns its memory.
+    if (this.memory.largeRevision?.isHeld === true) return false;
     if (this.#awaitsMemory) return true;
     this.#awaitsMemory = true;
     this.memory.whenAvailable(() => {
@@ -309,6 +316,8 @@ export class WatchHub {
       this.#busy = false;
     }
     if (this.#registry.slow === 0) this.#missed.clear();
+    // No further slice would release a large round's memory.
+    if (behindBefore > 0 && !this.behind) this.#catchUp.abandon();
     // While a history read is pending, new unsynced watchers may be servable without it.
     const isNew = behindBefore === 0 || (this.#catchUp.isWaiting && this.#registry.unsynced.size > behindBefore);
     if (mayWake && isNew && this.behind) this.#wake();

@@ -117,10 +117,10 @@ export class WatchStream implements WatcherStream {
     this.#send(response);
   }
 
-  /** For the hub: the watcher's next revision is compacted. Its id stays in use until the client cancels it too. */
-  cancelCompacted(watcher: Watcher): void {
+  /** For the hub: the watcher can get no revision below `firstRev`. Its id stays in use until the client cancels it too. */
+  cancelCompacted(watcher: Watcher, firstRev: number = this.#host.history.compactRev): void {
     this.#host.registry.toCompacted(watcher);
-    this.#send(this.#host.encoder.compacted(watcher.id, this.#host.history.compactRev));
+    this.#send(this.#host.encoder.compacted(watcher.id, firstRev));
   }
 
   /** For the hub: notifies each synced watcher that asked for progress and got no event since the last tick. */

@@ -45,6 +45,13 @@ export class WatcherRegistry {
     this.#owed++;
   }
 
+  /** Lets a compaction proceed, as if the owed watchers had stalled. */
+  dropOwed(): void {
+    if (this.#owed === 0) return;
+    for (const watcher of this.unsynced) watcher.isOwed = false;
+    this.#owed = 0;
+  }
+
   toSynced(watcher: Watcher): void {
     this.#leave(watcher);
     this.#enter(watcher, 'synced');

@@ -29,7 +29,7 @@ export interface WatcherStream {
   readonly full: boolean;
   readonly stalled: Set<Watcher>;
   sendEvents(response: Encoded, events: number): void;
-  cancelCompacted(watcher: Watcher): void;
+  cancelCompacted(watcher: Watcher, firstRev?: number): void;
 }
 
 /** The watchers of one range: matching is done once for all of them. */

@@ -5,6 +5,8 @@ import type { Clock } from '#core/ports/clock.ts';
 import type { WatchHub } from '#core/watch/watch-hub.ts';
 import { MemoryPool } from '#server/callers/memory-pool.ts';
 import { LIMITS, Refusals } from '#server/callers/refusals.ts';
+import type { WriteLimit } from '#server/callers/response-permit.ts';
+import { RevisionPermit } from '#server/callers/revision-permit.ts';
 import type { MemoryPlan } from '#server/memory-plan.ts';
 
 export interface ClientLimits {
@@ -32,7 +34,7 @@ export function clientLimits(
 }
 
 /** Charges the watchers to the pool, and makes those that are behind wait for memory like large reads. */
-export function shareWithWatches(pool: MemoryPool, hub: WatchHub): void {
+export function shareWithWatches(pool: MemoryPool, hub: WatchHub, limit: WriteLimit): void {
   const watches = pool.standing.charge();
   const claimant = {
     connection: hub,
@@ -54,5 +56,6 @@ export function shareWithWatches(pool: MemoryPool, hub: WatchHub): void {
       });
     },
     setWatchBytes: (bytes) => watches.resize(bytes),
+    largeRevision: new RevisionPermit(pool, limit),
   };
 }

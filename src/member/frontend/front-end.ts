@@ -97,7 +97,7 @@ export class FrontEnd {
   constructor(deps: FrontEndDeps) {
     const { member, monitoring, config, pool, clock, logger, transport, refusals } = deps;
     this.#member = member;
-    shareWithWatches(pool, member.hub);
+    shareWithWatches(pool, member.hub, member.server.limits);
     this.usage = new UsageMonitor(member.server, config.prefixQuotas, config.kubernetesPrefixes);
     const kv = makeKv(deps, makeQuotas(deps, this.usage));
     this.reads = kv;

@@ -32,7 +32,7 @@ export function makeEntryHandler(made: PeerExchangeDeps, stopping: AbortSignal):
   };
   const throttle = new ApplyThrottle(limits, () => state.buffer.bytes);
   return {
-    apply: (command, nowMs, index, origin) => applier.apply(command, nowMs, index, origin),
+    apply: (command, nowMs, index, origin, response) => applier.apply(command, nowMs, index, origin, response),
     applyConfChange: (entry) => applyConfChange(membership, entry),
     onTermBegun: (term) => {
       // A restart replays entries of earlier terms. Those must not start the leader's tasks, because more of the log

@@ -4,8 +4,9 @@ import { limitGarbage, type GarbageLimit } from '#adapters/platform/garbage-limi
 import { memoryLimitBytes, socketMemoryReader } from '#adapters/platform/memory-limit.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import type { Permit } from '#server/callers/lane.ts';
 import type { MemoryPool } from '#server/callers/memory-pool.ts';
-import { resizePlan, type MemoryPlan } from '#server/memory-plan.ts';
+import { LEASE_BYTES, resizePlan, type MemoryPlan } from '#server/memory-plan.ts';
 import { logMemoryPlan } from './metrics/memory-metrics.ts';
 
 /** The kernel announces no change of a limit. */
@@ -23,7 +24,9 @@ export interface MemoryMonitorDeps {
 export class MemoryMonitor {
   /** The size of the peers' proposals that wait here. They have no call that would hold a permit. */
   forwardedBytes = (): number => 0;
+  leases = (): number => 0;
   readonly #deps: MemoryMonitorDeps;
+  readonly #leasePermit: Permit;
   /** V8 has sized its heap for the limit at the start, and cannot enlarge it. */
   readonly #objectBytesMax: number;
   #garbage: GarbageLimit | undefined;
@@ -31,6 +34,7 @@ export class MemoryMonitor {
 
   constructor(deps: MemoryMonitorDeps) {
     this.#deps = deps;
+    this.#leasePermit = deps.pool.standing.charge();
     this.#objectBytesMax = Math.max(deps.plan.poolBytes, getHeapStatistics().heap_size_limit / 2);
     this.#watchProcess();
     this.#cancelPoll = deps.clock.after(LIMIT_POLL_MS, () => this.#followLimit());
@@ -49,6 +53,8 @@ export class MemoryMonitor {
   #followLimit(): void {
     const { clock, logger, plan, pool } = this.#deps;
     this.#cancelPoll = clock.after(LIMIT_POLL_MS, () => this.#followLimit());
+    // More leases, from a larger member or an earlier limit, must not lock out the client that would revoke them.
+    this.#leasePermit.resize(Math.min(this.leases(), plan.leasesMax) * LEASE_BYTES);
     const availableBytes = memoryLimitBytes();
     if (availableBytes === plan.availableBytes) return;
     resizePlan(plan, availableBytes);

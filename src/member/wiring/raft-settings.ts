@@ -69,7 +69,7 @@ export function newRaft(
   });
 }
 
-export function coreLimits(config: ServerConfig, rangeChunkBytes = RANGE_CHUNK_BYTES): CoreLimits {
+export function coreLimits(config: ServerConfig, memory: MemoryPlan, rangeChunkBytes = RANGE_CHUNK_BYTES): CoreLimits {
   return {
     rangeChunkBytes,
     requestBytesMax: config.maxRequestBytes,
@@ -82,6 +82,12 @@ export function coreLimits(config: ServerConfig, rangeChunkBytes = RANGE_CHUNK_B
     learnersMax: config.learnersMax,
     hasPriorities: config.featureGates.PriorityRequest,
     hasFastKeepAlive: config.featureGates.FastLeaseKeepAlive,
+    get writeBytesMax() {
+      return memory.writeBytesMax;
+    },
+    get leasesMax() {
+      return memory.leasesMax;
+    },
   };
 }
 

@@ -82,7 +82,7 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
     requestIds: consensus.requestIds,
     proposals,
     serverVersion: ETCD_COMPAT_VERSION,
-    limits: coreLimits(config, deps.rangeChunkBytes),
+    limits: coreLimits(config, memory, deps.rangeChunkBytes),
     jobs,
     authenticator: new Authenticator({
       store: state.auth,

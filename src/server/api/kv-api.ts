@@ -32,6 +32,7 @@ import { rangeStream } from './range-stream.ts';
 import { planRange, planTxn, valueBytesOf, type RangePlan, type ReadPlan } from './read-plan.ts';
 import { SharedRanges, type OnBegun, type ReadRange } from './shared-ranges.ts';
 import { TxnResponseJob, encodeTxnResult } from './txn-response-job.ts';
+import { WriteMemory } from './write-memory.ts';
 
 /** A larger txn of single keys is read like a range, so that the memory pool can delay or refuse it. */
 const KEY_TXN_BYTES_MAX = 1024 ** 2;
@@ -74,6 +75,7 @@ export class KvApi {
   readonly #pool: MemoryPool;
   readonly #shared: SharedRanges;
   readonly #largeWrites: LargeWrites;
+  readonly #writeMemory: WriteMemory;
   readonly #singleKeyResponse = new SingleKeyResponse();
 
   constructor(deps: KvApiDeps, compactor: Compactor, pool: MemoryPool, durations?: ReadDurations) {
@@ -84,6 +86,7 @@ export class KvApi {
     this.admission = new ReadAdmission(deps.jobs, pool, deps.clock);
     this.#pool = pool;
     this.#largeWrites = new LargeWrites(pool, () => deps.core.requestDeadlineMs());
+    this.#writeMemory = new WriteMemory(deps, pool);
     this.#shared = new SharedRanges(deps.store);
   }
 
@@ -138,7 +141,7 @@ export class KvApi {
 
   deleteRange(caller: Caller, deletion: Proposal<'deleteRange'>): Promise<Responses['deleteRange']> {
     validateDeleteRange(deletion.request);
-    return this.#core.propose(caller, deletion);
+    return this.#writeMemory.run(caller, deletion, (memory) => this.#core.propose(caller, deletion, memory));
   }
 
   /** For txns that write. Read-only txns use readTxn(). */
@@ -152,9 +155,12 @@ export class KvApi {
     const isMark = cost > 0 && this.#deps.limits.autoDisarm && isCompactionMark(request);
     if (cost > 0 && !isMark) this.#requireSpace(cost);
     validateTxn(request, this.#deps.limits.txnOpsMax);
-    if (isMark && this.#isShortOfSpace()) return this.#proposeMark(caller, txn);
     const quotas = isMark ? undefined : this.#deps.quotas;
-    return quotas?.admit(caller, txn, () => this.#core.propose(caller, txn)) ?? this.#core.propose(caller, txn);
+    return this.#writeMemory.run(caller, txn, (memory) => {
+      const propose = (): Promise<Responses['txn']> => this.#core.propose(caller, txn, memory);
+      if (isMark && this.#isShortOfSpace()) return this.#proposeMark(propose);
+      return quotas?.admit(caller, txn, propose) ?? propose();
+    });
   }
 
   /**
@@ -162,14 +168,14 @@ export class KvApi {
    * quorate or etcd, applies a put under the alarm, so the alarm is first cleared through the log. Other writes may
    * raise it again before the txn, which then has no effect and is retried.
    */
-  async #proposeMark(caller: Caller, txn: Proposal<'txn'>): Promise<Responses['txn']> {
+  async #proposeMark(propose: () => Promise<Responses['txn']>): Promise<Responses['txn']> {
     for (let attempt = 1; ; attempt++) {
       const cleared: bigint[] = [];
       for (const { memberID } of this.#deps.alarms.list(AlarmType.NOSPACE)) {
         if (await this.#core.clearNoSpaceAlarm(memberID)) cleared.push(memberID);
       }
       try {
-        return await this.#core.propose(caller, txn);
+        return await propose();
       } catch (error) {
         if (attempt === MARK_ATTEMPTS || !isNoSpace(error)) throw error;
       } finally {

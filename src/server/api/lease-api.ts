@@ -24,9 +24,6 @@ import { RenewalSlots, RenewalStream, type RenewalSink } from './renewal-stream.
 /** Between two attempts to reach the leader. */
 const RETRY_MS = 50;
 
-/** Every member holds all leases in memory. */
-const LEASES_MAX = 1_000_000;
-
 /** In seconds. */
 export interface LeaseDetails {
   readonly TTL: number;
@@ -68,8 +65,8 @@ export class LeaseApi {
       throw etcdError('NoSpace');
     }
     if (request.TTL > TTL_SECONDS_MAX) throw etcdError('LeaseTTLTooLarge');
-    const { requestIds, lessor } = this.#deps;
-    if (lessor.size >= LEASES_MAX) throw etcdError('TooManyRequests');
+    const { requestIds, lessor, limits } = this.#deps;
+    if (lessor.size >= limits.leasesMax) throw etcdError('TooManyRequests');
     let ID = request.ID;
     while (ID === 0n || (request.ID === 0n && lessor.has(ID))) ID = requestIds.nextLeaseId();
     return this.#core.propose(caller, received('leaseGrant', encodeLeaseGrantRequest({ ID, TTL: request.TTL })));

@@ -93,7 +93,7 @@ interface Sized {
 
 export class MemoryPool implements LaneOwner {
   readonly #rules = new Map<Lane, LaneRule>();
-  /** Connections, their write buffers, streaming calls and watches. */
+  /** Connections, their write buffers, streaming calls, watches and leases. */
   readonly standing = this.#addLane({ share: 15 / 16, bytesMax: Infinity, waits: false });
   /** Open calls, with their requests up to 64 KiB. */
   readonly calls = this.#addLane({ share: 7 / 8, bytesMax: 768 * MIB, waits: false });

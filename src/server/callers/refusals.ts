@@ -13,7 +13,7 @@ const MESSAGES = {
   headers: 'refused a request whose headers are too large or too slow',
   streams: 'refused a stream because its connection has too many',
   'request-size': 'refused a request that is too large',
-  'response-size': 'refused a read whose response does not fit into the memory',
+  'response-size': 'refused a response that does not fit into the memory',
   'pending-requests': 'refused a request because too many of its kind are pending',
   watches: 'refused a watch because the watches or their keys exceed the limit',
   'slow-snapshot': 'ended a snapshot because its client stopped reading',

@@ -4,6 +4,7 @@ import { Code, contextCanceled, EtcdError, etcdError } from '#core/base/etcd-err
 import { Queue } from '#core/base/queue.ts';
 import type { AnyResponse } from '#core/apply/applier.ts';
 import type { Command } from '#core/apply/command.ts';
+import { ANY_RESPONSE, NO_RESPONSE, type ResponseMemory } from '#core/apply/response-memory.ts';
 import type { RequestHeader } from '#core/gen/raft-internal.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { ApplyCost } from './apply-costs.ts';
@@ -30,6 +31,7 @@ interface Waiting extends ReadEntry {
   readonly data: Uint8Array;
   /** Undefined for this member's own requests. */
   readonly caller: Caller | undefined;
+  readonly memory: ResponseMemory;
   readonly resolve: (response: AnyResponse | undefined) => void;
   readonly reject: (error: Error) => void;
 }
@@ -122,6 +124,7 @@ export class Proposals {
     data: Uint8Array,
     header?: RequestHeader,
     caller?: Caller,
+    memory: ResponseMemory = ANY_RESPONSE,
   ): Promise<AnyResponse | undefined> {
     const before = this.#slots.size;
     const slot: Slot = {
@@ -137,8 +140,13 @@ export class Proposals {
     this.#queue.push(slot);
     this.#bytes += data.length;
     return new Promise((resolve, reject) => {
-      slot.waiting = { id, startMs: nowMs, command, data, header, caller, resolve, reject };
+      slot.waiting = { id, startMs: nowMs, command, data, header, caller, memory, resolve, reject };
     });
+  }
+
+  /** The memory for the response to the entry with this ID. */
+  responseMemoryOf(id: bigint): ResponseMemory {
+    return this.#slots.get(id)?.waiting?.memory ?? NO_RESPONSE;
   }
 
   has(id: bigint): boolean {

@@ -5,6 +5,7 @@ import { Queue } from '#core/base/queue.ts';
 import type { AnyResponse, ApplyResult, EntryJob } from '#core/apply/applier.ts';
 import type { EntryOrigin } from '#core/apply/auth-command.ts';
 import type { Command } from '#core/apply/command.ts';
+import { ResponseDropped, type ResponseMemory } from '#core/apply/response-memory.ts';
 import { EntryType, type Entry } from '#core/gen/raftpb.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import { TimeBudget } from '#core/ports/time-budget.ts';
@@ -39,6 +40,7 @@ export interface EntryHandler {
     nowMs: number,
     index: number,
     origin: EntryOrigin | undefined,
+    memory: ResponseMemory,
   ) => ApplyResult | EntryJob;
   readonly applyConfChange: (entry: Entry) => ConfChangeOutcome;
   /** The empty entry with which the leader began `term` was applied. */
@@ -318,7 +320,7 @@ export class ApplyLoop {
     proposals.markApplied(id);
     if (command === undefined) return;
     const startMs = clock.monotonicMs();
-    const result = this.#running().apply(command, startMs, entry.index, header);
+    const result = this.#running().apply(command, startMs, entry.index, header, proposals.responseMemoryOf(id));
     if ('step' in result) this.#large = { entry, job: result, command, id, startMs };
     else this.#respond(command, id, startMs, result);
   }
@@ -342,5 +344,5 @@ export class ApplyLoop {
 
 /** A compaction at an already compacted revision has nothing to do, and does not count as a failure. */
 function isApplied(error: EtcdError | undefined): boolean {
-  return error === undefined || error.reason === 'Compacted';
+  return error === undefined || error.reason === 'Compacted' || error instanceof ResponseDropped;
 }

@@ -3,14 +3,15 @@
  * decides before it proposes, so applying stays the same on all members, and concurrent requests may overshoot a limit.
  */
 import { authorize } from '#core/apply/authorize.ts';
-import { holds, RangeComparison } from '#core/apply/compare.ts';
 import type { Proposal } from '#core/apply/proposal.ts';
 import { rangeOf } from '#core/apply/range-of.ts';
+import { takenOps } from '#core/apply/write-footprint.ts';
 import { EMPTY, prefixEnd } from '#core/base/bytes.ts';
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import { keyText } from '#core/base/key-text.ts';
-import type { Compare, PutRequest, RequestOp, TxnRequest } from '#core/gen/rpc.ts';
+import type { PutRequest, RequestOp, TxnRequest } from '#core/gen/rpc.ts';
 import { POINTERS } from '#core/mvcc/key-index.ts';
+import { WorkJob } from '#core/ports/job.ts';
 import { EXEMPT_KEYS_MAX, ExemptKeys } from '#core/usage/exempt-keys.ts';
 import { exhaustedQuota, type Quota } from '#core/usage/quota.ts';
 import type { Caller } from '../callers/caller.ts';
@@ -91,23 +92,10 @@ export class PrefixQuotas {
   }
 
   /** The puts of the branches that the txn would take now. */
-  async #executedPuts({ compare, success, failure }: TxnRequest): Promise<PutRequest[]> {
-    let succeeded = true;
-    for (const one of compare) succeeded &&= await this.#holds(one);
-    const puts: PutRequest[] = [];
-    for (const { requestPut: put, requestTxn: txn } of succeeded ? success : failure) {
-      if (put !== undefined) puts.push(put);
-      else if (txn !== undefined) puts.push(...(await this.#executedPuts(txn)));
-    }
-    return puts;
-  }
-
-  async #holds(compare: Compare): Promise<boolean> {
+  async #executedPuts(request: TxnRequest): Promise<PutRequest[]> {
     const { jobs, store } = this.#deps;
-    if (compare.rangeEnd.length === 0) return holds(compare, store);
-    const comparison = new RangeComparison(compare);
-    await jobs.run(store.rangeJob(rangeOf(compare.key, compare.rangeEnd), comparison));
-    return comparison.holds;
+    const ops = await jobs.run(new WorkJob(takenOps(store, request)));
+    return ops.flatMap(({ requestPut }) => requestPut ?? []);
   }
 
   /**

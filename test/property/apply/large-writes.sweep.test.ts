@@ -1,7 +1,8 @@
-/** Applying the same entries in one step and in slices must give identical responses and the same database. */
+/** Applying the same entries in one step and in slices must give identical responses and the same database, also without responses. */
 import { expect, test } from 'vitest';
 import { Applier, type ApplyResult } from '#core/apply/applier.ts';
 import type { Command } from '#core/apply/command.ts';
+import { NO_RESPONSE, ResponseDropped, type ResponseMemory } from '#core/apply/response-memory.ts';
 import { responseBytes } from '#core/apply/segmented-response.ts';
 import { SimpleTokens } from '#core/auth/simple-tokens.ts';
 import { EMPTY, fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
@@ -62,8 +63,8 @@ class Side {
     });
   }
 
-  apply(command: Command, index: number): ApplyResult {
-    const result = this.#applier.apply(command, index, index, undefined);
+  apply(command: Command, index: number, memory?: ResponseMemory): ApplyResult {
+    const result = this.#applier.apply(command, index, index, undefined, memory);
     if (!('step' in result)) return result;
     this.sliced++;
     return runJob(result, this.#random, () => this.#flushSome(), 3);
@@ -79,14 +80,14 @@ class Side {
   /** The database's contents, and all client-visible state. */
   get state(): unknown {
     const { store, lessor } = this.machines;
-    const { ranges, puts, deletes, txns, putBytes } = store.totals;
+    const { ranges, puts, deletes, txns, putBytes, versionSum } = store.totals;
     const random = new SeededRandom(1);
     return {
       revision: store.currentRev,
       hashKv: runJob(store.hashKvJob(0), random, () => {}, 1000).hash,
       hash: runJob(store.hashJob(), random, () => {}, 1000).hash,
       keys: store.keyCount,
-      totals: { ranges, puts, deletes, txns, putBytes },
+      totals: { ranges, puts, deletes, txns, putBytes, versionSum },
       leases: lessor.leases().map((id) => [id, lessor.keysOf(id).map(toBinaryString)]),
     };
   }
@@ -157,15 +158,19 @@ test(`applying writes in slices gives the same responses and state as in one ste
     const random = new SeededRandom(seed);
     const whole = new Side(Infinity, seed);
     const slices = new Side(random.below(3), seed);
+    const follower = new Side(0, seed);
     for (let index = 1; index <= COMMANDS; index++) {
       const command = randomCommand(random);
       const expected = whole.apply(command, index);
       const note = `seed ${seed}, command ${index}, ${command.kind}`;
       expect(bytesOf(command, slices.apply(command, index)), note).toBe(bytesOf(command, expected));
+      const { error } = follower.apply(command, index, NO_RESPONSE);
+      expect(error instanceof ResponseDropped ? undefined : error, note).toEqual(expected.error);
       if (expected.error !== undefined) refused++;
       expect(slices.machines.store.currentRev, note).toBe(whole.machines.store.currentRev);
     }
     expect(slices.state, `seed ${seed}`).toEqual(whole.state);
+    expect(follower.state, `seed ${seed}`).toEqual(whole.state);
     expect([...slices.events.keys()], `seed ${seed}`).toEqual([...whole.events.keys()]);
     sliced += slices.sliced;
   }

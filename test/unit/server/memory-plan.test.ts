@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { AMPLE_MEMORY, planMemory, resizePlan } from '#server/memory-plan.ts';
+import { AMPLE_MEMORY, LEASE_BYTES, planMemory, resizePlan } from '#server/memory-plan.ts';
 
 const MIB = 1024 ** 2;
 
@@ -21,7 +21,9 @@ test('the consumers add up to the memory, and each limit fits into its consumer'
       expect(limits.writeBufferBytes).toBeGreaterThan(MIB);
       expect(consumers['raft-log']).toBeGreaterThan(limits.retainedLogBytes + 2 * limits.writeBufferBytes);
       expect(limits.poolBytes).toBe(consumers.clients + consumers['pending-writes']);
-      expect(consumers['large-write'] + consumers.garbage / 2).toBeGreaterThan(totalBytes / 10);
+      expect(limits.writeBytesMax).toBeLessThanOrEqual(consumers['large-write'] + consumers.garbage / 2);
+      expect(limits.writeBytesMax).toBeGreaterThan(totalBytes / 9);
+      expect(limits.leasesMax * LEASE_BYTES).toBeLessThanOrEqual(limits.poolBytes / 2);
     }),
   );
 });
@@ -55,7 +57,12 @@ test('with ample memory, the limits stop growing', () => {
     retainedLogBytes: 16 * MIB,
     inflightBytes: 32 * MIB,
     pendingWritesBytes: 512 * MIB,
+    leasesMax: 1_000_000,
   });
+});
+
+test('a member with 256 MiB and a backup holds 100,000 leases', () => {
+  expect(planMemory({ availableBytes: 256 * MIB, cpus: 2, hasBackup: true }).leasesMax).toBeGreaterThan(100_000);
 });
 
 test('a lowered limit gives the plan of a member that started with it', () => {

@@ -181,6 +181,7 @@ export class NodeRig {
       limits: Object.assign(this.gates, {
         requestBytesMax: 1 << 20,
         quotaBytes: Infinity,
+        leasesMax: Infinity,
         requestMs: REQUEST_MS,
         electionMs: ELECTION_MS,
       }),

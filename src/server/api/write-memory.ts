@@ -1,0 +1,114 @@
+/**
+ * Finds the memory for a write's stored values before its proposal, because no member can refuse a committed entry.
+ *
+ * A write that reads many values is measured. If it cannot fit, it is refused. Otherwise it waits for a permit for its
+ * response, as a read does. A response that has outgrown the memory by the time of applying is dropped.
+ */
+import { authorize } from '#core/apply/authorize.ts';
+import type { Proposal } from '#core/apply/proposal.ts';
+import { ResponseDropped, type ResponseMemory } from '#core/apply/response-memory.ts';
+import { measureWrite, type Footprint } from '#core/apply/write-footprint.ts';
+import { keptValuesOf, readsManyValues } from '#core/apply/write-size.ts';
+import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import { WorkJob } from '#core/ports/job.ts';
+import type { Caller } from '../callers/caller.ts';
+import { FairSemaphore } from '../callers/fair-semaphore.ts';
+import type { MemoryPool } from '../callers/memory-pool.ts';
+import { ResponsePermit } from '../callers/response-permit.ts';
+import type { Server } from '../core.ts';
+
+/** Each measurement pins a state of the database, and may sort keys. */
+const MEASUREMENTS_MAX = 4;
+/** A shorter response is left to the call's own permit, so that a small write never waits behind large reads. */
+const RESERVED_BYTES_MIN = 64 * 1024;
+const UNMEASURED: Footprint = { responseBytes: 0, keptBytes: 0 };
+
+export type WriteMemoryDeps = Pick<Server, 'authenticator' | 'clock' | 'core' | 'jobs' | 'limits' | 'store'>;
+type Write = Proposal<'deleteRange'> | Proposal<'txn'>;
+type Propose<T> = (memory?: ResponseMemory) => Promise<T>;
+
+export class WriteMemory {
+  readonly #deps: WriteMemoryDeps;
+  readonly #pool: MemoryPool;
+  readonly #slots: FairSemaphore;
+
+  constructor(deps: WriteMemoryDeps, pool: MemoryPool) {
+    this.#deps = deps;
+    this.#pool = pool;
+    // The limit on calls bounds the queue.
+    const queue = { waitingBytesMax: Infinity, nowMs: () => deps.clock.monotonicMs() };
+    this.#slots = new FairSemaphore({ ...queue, slots: MEASUREMENTS_MAX });
+  }
+
+  /** Rejects with ResourceExhausted if the write was not proposed, and with ResponseDropped if it was applied. */
+  run<T>(caller: Caller, write: Write, propose: Propose<T>): Promise<T> {
+    return readsManyValues(write) ? this.#runMeasured(caller, write, propose) : propose();
+  }
+
+  async #runMeasured<T>(caller: Caller, write: Write, propose: Propose<T>): Promise<T> {
+    const pool = this.#pool;
+    const permit = new ResponsePermit(pool, this.#deps.limits);
+    const bytes = await this.#admit(caller, write, permit);
+    if (bytes >= RESERVED_BYTES_MIN) permit.hold(await pool.laneOfResponse(bytes).acquire(bytes, caller));
+    let isAwaited = true;
+    try {
+      const response = await propose({
+        tryGrow: (grown) => isAwaited && !caller.cancelled && !permit.isTooLarge(grown) && permit.tryOverdraw(grown),
+      });
+      if (permit.bytes > 0) pool.noteBuilt(permit.bytes);
+      return response;
+    } catch (error) {
+      if (error instanceof ResponseDropped && !caller.cancelled) this.#record(caller, 'applied write', permit.bytesMax);
+      throw error;
+    } finally {
+      isAwaited = false;
+      permit.release();
+    }
+  }
+
+  /** Returns the size of the response. A member that lags catches up before it refuses, or lets huge values be kept. */
+  async #admit(caller: Caller, write: Write, permit: ResponsePermit): Promise<number> {
+    const { core, limits } = this.#deps;
+    if (permit.isPlanned(keptValuesOf(write) * limits.requestBytesMax)) {
+      const { responseBytes, keptBytes } = await this.#measure(caller, write, permit.bytesMax);
+      if (permit.isPlanned(keptBytes) && !permit.isTooLarge(responseBytes)) return responseBytes;
+    }
+    await core.linearizable();
+    const { responseBytes, keptBytes } = await this.#measure(caller, write, permit.bytesMax);
+    if (!permit.isPlanned(keptBytes)) {
+      this.#record(caller, 'write', limits.writeBytesMax);
+      throw refusal('the copy of the values that it keeps (ignore_value)', 'split the txn');
+    }
+    if (!permit.isTooLarge(responseBytes)) return responseBytes;
+    this.#record(caller, 'write', permit.bytesMax);
+    throw refusal('its response', 'omit prev_kv, split the write');
+  }
+
+  /** A refusal would reveal the size of keys that the caller may not read. Applying denies such a write. */
+  async #measure(caller: Caller, write: Write, bytesMax: number): Promise<Footprint> {
+    const { authenticator, jobs, store } = this.#deps;
+    let isPermitted = true;
+    await authenticator.permit(caller, (auth, user) => {
+      try {
+        authorize(auth, store, user, write);
+      } catch (error) {
+        if (!(error instanceof EtcdError)) throw error;
+        isPermitted = false;
+      }
+    });
+    if (!isPermitted) return UNMEASURED;
+    return this.#slots.run(caller, () => jobs.run(new WorkJob(measureWrite(store, write, bytesMax))));
+  }
+
+  #record({ peerAddress }: Caller, request: string, bytesMax: number): void {
+    this.#pool.refusals.record('response-size', { remote: peerAddress, request, 'max-bytes': bytesMax });
+  }
+}
+
+function refusal(what: string, remedy: string): EtcdError {
+  return new EtcdError(
+    Code.ResourceExhausted,
+    `etcdserver: the write was not applied, because ${what} does not fit into the member's memory: ` +
+      `${remedy}, or raise the memory limit`,
+  );
+}
