@@ -7,6 +7,7 @@ import { quorateCommand } from '../support/quorate-process.ts';
 import { campaignSeed, IS_FULL_LENGTH } from '../support/test-length.ts';
 import { runCampaign } from './campaign.ts';
 import { memoryLimitsUnavailable, MIB } from './memory/cluster.ts';
+import { HUGE_WRITES } from './memory/huge-writes.ts';
 import type { Plan } from './memory/plan.ts';
 import { MemoryFaults } from './memory/round.ts';
 import { withStage } from './memory/stage.ts';
@@ -34,6 +35,15 @@ test.for(fixed(['large-writes,bulk-load', 'large-gets,gateway', 'batched-gets', 
       loadMs: 6000,
       expected: 'survival',
     });
+    expect(await runCampaign(faults, { seed: 1, rounds: 1, print: console.info })).toEqual([]);
+  },
+);
+
+test.for(fixed(Object.keys(HUGE_WRITES)))(
+  'three members with 256 MiB survive %s and a restart, and refuse only what cannot fit',
+  { timeout: 600_000 },
+  async (load) => {
+    const faults = new MemoryFaults({ memoryMib: 256, members: 3, only: [load], loadMs: 6000, expected: 'survival' });
     expect(await runCampaign(faults, { seed: 1, rounds: 1, print: console.info })).toEqual([]);
   },
 );

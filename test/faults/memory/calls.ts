@@ -33,6 +33,9 @@ export interface LoadContext {
   /** A local gateway client that stops reading once the response has begun. Resolves to a status then. */
   readonly freezeGateway: (path: string, body: string) => Promise<string>;
   readonly record: (status: string) => void;
+  readonly note: (what: string) => void;
+  /** Ends the probes, runs `write`, and at once kills and restarts all members, so that they replay it. */
+  readonly crashAfter: (write: () => Promise<unknown>) => Promise<void>;
 }
 
 /** Rejects if it could not do what it is meant to test. */

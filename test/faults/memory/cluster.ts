@@ -84,6 +84,12 @@ export class LimitedCluster extends TestCluster {
     await Promise.all(this.members.map(({ server }) => server.restart()));
   }
 
+  async crash(): Promise<void> {
+    await Promise.all(this.members.map(({ server }) => server.kill()));
+    await Promise.all(this.members.map(({ server }) => server.restart()));
+    await this.leader(RECOVERY_MS);
+  }
+
   async setLimit(memoryBytes: number): Promise<void> {
     // cgroup v1 refuses a lower limit until it has reclaimed enough.
     for (const group of this.#groups) await eventually('a new memory limit', async () => group.set({ memoryBytes }));

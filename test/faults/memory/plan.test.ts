@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
+import { HUGE_WRITES } from './huge-writes.ts';
 import { type Plan, planOf } from './plan.ts';
 import { PROGRAMS } from './programs.ts';
 
@@ -11,7 +12,14 @@ function thirtyPlans(seed: number): Plan[] {
 test.for([1, 2, 3])('thirty rounds of seed %d have every program, route and large limit', (seed) => {
   const drawn = thirtyPlans(seed).flatMap(({ loads, conditions, memoryMib }) => [...loads, ...conditions, memoryMib]);
   expect(drawn).toEqual(
-    expect.arrayContaining([...Object.keys(PROGRAMS), 'proxy', 'distance', 'compactions', 2048, 16_384]),
+    expect.arrayContaining([
+      ...Object.keys({ ...PROGRAMS, ...HUGE_WRITES }),
+      'proxy',
+      'distance',
+      'compactions',
+      2048,
+      16_384,
+    ]),
   );
 });
 

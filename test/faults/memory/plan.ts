@@ -3,9 +3,10 @@ import { faultyDisksUnavailable } from '../../support/faulty-disk.ts';
 import { pick } from '../../support/pick.ts';
 import type { Round } from '../campaign.ts';
 import { CROWDS } from './loads.ts';
+import { HUGE_WRITES } from './huge-writes.ts';
 import { PROGRAMS } from './programs.ts';
 
-export const LOADS = { ...CROWDS, ...PROGRAMS };
+export const LOADS = { ...CROWDS, ...PROGRAMS, ...HUGE_WRITES };
 const FAULTS = ['backup', 'slow-disk', 'paused-follower'] as const;
 const RESIZES = ['raised-limit', 'lowered-limit'] as const;
 const SURROUNDINGS = ['proxy', 'distance', 'compactions'] as const;
@@ -15,8 +16,8 @@ export type LoadName = keyof typeof LOADS;
 export type Condition = (typeof CONDITIONS)[number];
 
 const LARGEST_MIB = 16_384;
-/** These loads watch from the first revision, which a compaction removes. */
-const NEED_HISTORY: readonly LoadName[] = ['cleanup', 'resumed-watch'];
+/** These loads watch from an old revision, which a compaction removes, or restart the members. */
+const NEED_HISTORY: readonly string[] = ['cleanup', 'resumed-watch', ...Object.keys(HUGE_WRITES)];
 /** Pairs that provoke a safeguard without a shortage. Chance alone would leave them out of many campaigns. */
 const PAIRS: readonly { names: [LoadName, Condition]; limitsMib: number[] }[] = [
   { names: ['write-burst', 'proxy'], limitsMib: [2048, LARGEST_MIB] },
@@ -43,7 +44,7 @@ export interface Plan {
   readonly conditions: readonly Condition[];
 }
 
-/** Of ten rounds, four mix crowds, four run a program, one runs a single crowd, and one burdens a follower. */
+/** Of ten rounds, three mix crowds and four run a program. The others run one crowd, huge writes and a burdened follower. */
 function draw({ number, random }: Round): { names: string[]; limitsMib: number[]; sizes: number[] } {
   const some = (names: readonly Condition[], oneIn: number): string[] => names.filter(() => random.below(oneIn) === 0);
   const crowd = (): string => pick(random, Object.keys(CROWDS));
@@ -56,6 +57,14 @@ function draw({ number, random }: Round): { names: string[]; limitsMib: number[]
   if (number % 10 === 9) {
     const { names, limitsMib } = PAIRS[Math.floor(number / 10) % PAIRS.length] as (typeof PAIRS)[number];
     return { names: [...names, ...some(['tls', ...SURROUNDINGS], 4)], limitsMib, sizes: [1] };
+  }
+  if (number % 10 === 7) {
+    const writes = Object.keys(HUGE_WRITES);
+    const names = [
+      writes[Math.floor(number / 10) % writes.length] as string,
+      ...some(['tls', 'backup', 'distance'], 3),
+    ];
+    return { names, limitsMib: [256, 256, 256, 512, 4096], sizes: [1, 3, 3] };
   }
   const common = [...some([pick(random, RESIZES)], 4), ...some(SURROUNDINGS, 3)];
   if (number % 2 === 1) {

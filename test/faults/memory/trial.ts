@@ -16,7 +16,7 @@ import { compactRepeatedly } from './compactions.ts';
 import { burdenFollower } from './follower.ts';
 import { type Condition, LOADS, type Plan } from './plan.ts';
 import { withPriority } from './priority.ts';
-import { type ProbeReport, probesOf, startProbes } from './probes.ts';
+import { type ProbeReport, probesOf, type RunningProbes, startProbes } from './probes.ts';
 import { hasProxyFailed, type Route, type Routes, withRoutes } from './routes.ts';
 import type { Stage } from './stage.ts';
 import { type Outcome, type ProbeTimes, timesText } from './verdict.ts';
@@ -73,6 +73,9 @@ export class Trial {
   readonly #decided = Promise.withResolvers<void>();
   /** The follower with the stalled clients. */
   #burdened: ClusterMember | undefined;
+  #running: RunningProbes | undefined;
+  /** Counts the kills by the trial itself. */
+  #crashes = 0;
   #peak = 'not sampled';
   /** While draining, the clients await their last calls, so that a call that starves cannot pass for served. */
   #phase: 'loading' | 'draining' | 'closed' = 'loading';
@@ -121,10 +124,28 @@ export class Trial {
       if (this.#failures.size === 0) note(`${name} has ${useText(use)}`);
       this.#fail(`${name} has used over ${allowedMib} MiB`);
     });
-    for (const { name, server } of cluster.members)
-      void server
-        .exited()
-        .then((code) => this.#fail(`${name} has died ${code === null ? 'of a signal' : `with status ${code}`}`));
+    this.#watchExits();
+  }
+
+  #watchExits(): void {
+    const crashes = this.#crashes;
+    const onExit = (name: string, code: number | null): void => {
+      if (crashes === this.#crashes)
+        this.#fail(`${name} has died ${code === null ? 'of a signal' : `with status ${code}`}`);
+    };
+    for (const { name, server } of this.#stage.cluster.members) void server.exited().then((code) => onExit(name, code));
+  }
+
+  async #crashAfter(write: () => Promise<unknown>): Promise<void> {
+    const { cluster } = this.#stage;
+    await this.#running?.finish();
+    // A restart resets the counters.
+    if (!this.#options.isControl) for (const member of cluster.running) await this.#checkRefusals(member);
+    await write();
+    this.#crashes++;
+    this.#options.note('killing all members');
+    await cluster.crash();
+    this.#watchExits();
   }
 
   async #load(leader: ClusterMember, routes: Routes): Promise<void> {
@@ -143,6 +164,7 @@ export class Trial {
       (report) => this.#recordProbe(report),
     );
     this.#clients.push(probes);
+    this.#running = probes;
     const heal = slow && disks?.inject(slow.name, 'slow');
     const resume = (): void => paused?.server.signal('SIGCONT');
     const drain = (): void => {
@@ -219,6 +241,8 @@ export class Trial {
       memoryMib: this.#plan.memoryMib,
       hasProxy: this.#has('proxy'),
       record,
+      note: this.#options.note,
+      crashAfter: (write) => this.#crashAfter(write),
       isOver: () => this.#phase !== 'loading',
       isBehind: () =>
         this.#phase !== 'closed' && performance.now() < goalEndMs && (this.#counts.get(served) ?? 0) < goal,
