@@ -20,13 +20,15 @@ const COMMITS = {
   '0.4.0': 'f4fc4260',
   '0.5.0': 'bd83d90a',
   '0.6.0': '88df3842',
+  '0.7.0': '4099e082',
 } as const;
 
 export type Release = keyof typeof COMMITS;
 /** The releases with storage format 1. */
 export const RELEASES = ['0.1.0', '0.2.0'] as const;
+export const ALL_RELEASES = Object.keys(COMMITS) as readonly Release[];
 export const PREVIOUS: Release = '0.6.0';
-/** All releases above shipped Node 24 and the same LMDB, so they share this one's locked packages. */
+/** The releases up to this one shipped Node 24 and the same LMDB, so they share its locked packages. */
 const LOCKED_BY: Release = '0.6.0';
 const NODE = 'node_modules/.bin/node';
 const NPM_OPTIONS = ['--ignore-scripts', '--no-audit', '--no-fund'];
@@ -71,7 +73,8 @@ export async function releasedTree(release: Release): Promise<string> {
     const building = `${dir}-${process.pid}`;
     await mkdir(building);
     await run('sh', ['-c', `git archive ${commit} | tar x -C '${building}'`], { cwd: REPO });
-    if (release === LOCKED_BY) await run('npm', ['ci', ...NPM_OPTIONS], { cwd: building });
+    const hasOwnPackages = ALL_RELEASES.indexOf(release) >= ALL_RELEASES.indexOf(LOCKED_BY);
+    if (hasOwnPackages) await run('npm', ['ci', ...NPM_OPTIONS], { cwd: building });
     else await bringPackages(building);
     await run(join(building, NODE), [join(building, 'scripts/build.ts')], { cwd: building });
     // Another test may have been quicker.
