@@ -1,6 +1,7 @@
 /** Examines an advertised peer URL. etcd serves its whole gRPC API there, under the peers' TLS settings. */
 import { X509Certificate } from 'node:crypto';
 import { isOnlyForClients } from '#adapters/x509/peer-usage.ts';
+import { readCertificates as certificatesIn } from '#adapters/x509/pem.ts';
 import { known, Missing, type Observed, type PeerPort } from '../../doctor/facts.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { tlsFiles } from '../client/channel.ts';
@@ -34,7 +35,7 @@ export async function examinePeerPort(
   ]);
   const port = { url: route.endpoint, certificates, access };
   const cert = access === 'closed' ? tlsFiles(settings).cert : null;
-  if (cert === null || !isOnlyForClients(new X509Certificate(cert))) return port;
+  if (cert === null || !isOnlyForClients(new X509Certificate(certificatesIn(cert)[0]))) return port;
   return { ...port, admitsClient: await admits(route, { ...settings, skipVerify: true }) };
 }
 
