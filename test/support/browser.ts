@@ -8,12 +8,12 @@ const CHROMIUM = process.env['CHROMIUM'] ?? findProgram('chromium') ?? '/usr/bin
 
 export const BROWSER: Need = need('chromium on the PATH, or its path in CHROMIUM', () => existsSync(CHROMIUM));
 
-export function launchBrowser(): Promise<Browser> {
+export function launchBrowser(args: readonly string[] = []): Promise<Browser> {
   return chromium.launch({
     executablePath: CHROMIUM,
     timeout: 90_000,
     // Containers run tests as root, have a small /dev/shm and no graphics card.
-    args: ['--no-sandbox', '--disable-dev-shm-usage', '--disable-gpu', '--hide-scrollbars'],
+    args: ['--no-sandbox', '--disable-dev-shm-usage', '--disable-gpu', '--hide-scrollbars', ...args],
     chromiumSandbox: false,
   });
 }
