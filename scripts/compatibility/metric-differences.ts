@@ -66,6 +66,11 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'Only in quorate, which reports what requests wait for.',
   },
   {
+    names: ['quorate_wal_deleted'],
+    kind: 'additional',
+    reason: 'Only in quorate, which detects a deleted WAL.',
+  },
+  {
     names: ['quorate_disk_stalled', 'quorate_disk_stalls_total', 'quorate_disk_slower_than_peers'],
     kind: 'additional',
     reason:

@@ -43,7 +43,7 @@ const REMARKS: Readonly<Record<string, Remark>> = {
   },
   'etcdserverpb.Maintenance/Status': {
     status: 'works',
-    note: "`version` is the etcd release that quorate emulates. The sizes are those of quorate's database. `errors` also reports a stalled disk.",
+    note: "`version` is the etcd release that quorate emulates. The sizes are those of quorate's database. `errors` also reports a stalled disk and a deleted WAL.",
   },
 };
 

@@ -32,6 +32,13 @@ test.concurrent.for<[ServerKind, FaultName[], RegExp[]]>([
   },
 );
 
+test.concurrent('doctor fails a sole voter whose WAL was deleted', async () => {
+  const plan = planOf(['quorate'], ['wal-deleted']);
+  const { outcome, detail, findings } = await runRound(plan, { hasLongTimeouts: true });
+  expect(outcome, detail).toBe('passed');
+  expect(findings).toContainEqual(expect.stringMatching(/^failure members \[m1\] its WAL was deleted/));
+});
+
 test.concurrent('doctor detects a split cluster although its auth token is valid on only one side', async () => {
   const plan = { ...planOf(three('quorate'), ['split']), access: 'login' } as const;
   const { outcome, detail, findings } = await runRound(plan, { hasLongTimeouts: true });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { must } from '#core/base/assert.ts';
 import { CLEAR } from '../support/network/network.ts';
 import type { RawClient } from '../support/raw-client.ts';
+import { until } from '../support/until.ts';
 import type { Cluster, Member } from './cluster.ts';
 import type { FaultName } from './plan.ts';
 
@@ -46,6 +47,10 @@ const INJECT: Partial<Record<FaultName, Inject>> = {
       const snapshots = readdirSync(join(backupDir, generation)).filter((name) => name.startsWith('snapshot-'));
       for (const name of snapshots) rmSync(join(backupDir, generation, name));
     }
+  },
+  'wal-deleted': async (_, { server }) => {
+    rmSync(join(server.dataDir, 'member/wal'), { recursive: true, maxRetries: 10 });
+    await until('the member notices', () => server.logTail().includes('the WAL of this member was deleted'));
   },
   'member-down': (_, { server }) => server.kill(),
   'member-hangs': (_, target, { hanging }) => {

@@ -27,6 +27,7 @@ const APPLIES = {
   'slow-disks': allQuorate,
   'backup-emptied': allQuorate,
   'snapshot-removed': allQuorate,
+  'wal-deleted': allQuorate,
   'member-down': hasPeers,
   'member-hangs': hasPeers,
 } satisfies Record<string, (shape: Shape) => boolean>;

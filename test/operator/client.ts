@@ -16,6 +16,7 @@ export interface Response {
   readonly kvs?: readonly { readonly key: string }[];
   readonly storageVersion?: string;
   readonly leader?: string;
+  readonly errors?: readonly string[];
   readonly members?: readonly { ID: string; name?: string; peerURLs: string[]; isLearner?: boolean }[];
 }
 

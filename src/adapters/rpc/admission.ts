@@ -3,7 +3,7 @@
 import { diskStalled, etcdError, walDeleted, type EtcdError } from '#core/base/etcd-error.ts';
 import { fromBinaryString } from '#core/base/bytes.ts';
 import { utf8IsValid } from '#core/base/utf8.ts';
-import { HealthService, LeaseService, MaintenanceService } from '#core/gen/services.ts';
+import { AuthService, HealthService, LeaseService, MaintenanceService } from '#core/gen/services.ts';
 import type { AdmissionState, CallEnvironment } from './call-environment.ts';
 import type { Method } from './service-registry.ts';
 import type { RpcMetadata } from './transport.ts';
@@ -18,6 +18,7 @@ const SERVED_WHILE_STALLED: ReadonlySet<string> = new Set([
 
 /** A member that has left Raft knows no leader to renew leases, but may hold the last copy of the data. */
 const SERVED_WITHOUT_WAL: ReadonlySet<string> = new Set([
+  AuthService.methods.Authenticate.path,
   MaintenanceService.methods.Snapshot.path,
   MaintenanceService.methods.Status.path,
   ...Object.values(HealthService.methods).map(({ path }) => path),

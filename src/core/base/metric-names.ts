@@ -52,6 +52,7 @@ export const METRIC_NAMES = [
   'quorate_disk_recent_syncs',
   'quorate_disk_slower_than_peers',
   'quorate_disk_stalled',
+  'quorate_wal_deleted',
   'quorate_inherited_differences',
   'quorate_memory_anonymous_bytes',
   'quorate_memory_limit_bytes',

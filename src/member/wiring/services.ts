@@ -122,8 +122,10 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
     authApi: new AuthApi({
       ...server,
       store: state.auth,
+      disk: server.disk,
       hasher: auth.hasher,
       tokens,
+      randomToken: auth.newTokenPrefix,
       base64: (bytes) => Buffer.from(bytes).toString('base64'),
     }),
     background: new BackgroundTasks(server, backgroundTaskOptions(config)),

@@ -3,7 +3,7 @@ import type { AuthKind, AuthRequest } from '#core/apply/auth-command.ts';
 import { composed } from '#core/apply/proposal.ts';
 import type { Responses } from '#core/apply/applier.ts';
 import type { AuthStore } from '#core/auth/auth-store.ts';
-import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { Code, EtcdError, etcdError, walDeleted } from '#core/base/etcd-error.ts';
 import type {
   AuthenticateRequest,
   AuthenticateResponseInit,
@@ -22,10 +22,12 @@ import type { TokenProvider } from '../callers/token-provider.ts';
 /** User names are truncated to this length in the server's log. */
 const NAME_CHARS_MAX = 64;
 
-export interface AuthApiDeps extends Pick<Server, 'core' | 'authenticator' | 'logger'>, EtcdMixDeps {
+export interface AuthApiDeps extends Pick<Server, 'core' | 'authenticator' | 'disk' | 'logger'>, EtcdMixDeps {
   readonly store: AuthStore;
   readonly hasher: PasswordHasher;
   readonly tokens: TokenProvider;
+  /** Returns cryptographically random letters. */
+  readonly randomToken: () => string;
   readonly base64: (bytes: Uint8Array) => string;
 }
 
@@ -74,8 +76,9 @@ export class AuthApi {
 
   /** Rejects with AuthNotEnabled, AuthFailed or TooManyRequests. */
   async authenticate(caller: Caller, { name, password }: AuthenticateRequest): Promise<AuthenticateResponseInit> {
+    const { store, tokens, disk } = this.#deps;
+    if (disk.isWalDeleted && this.#core.isUnavailable) return this.#authenticateLocally(caller, name, password);
     await this.#core.linearizable();
-    const { store, tokens } = this.#deps;
     for (;;) {
       const { revision } = store;
       await this.#checkPassword(caller, name, password);
@@ -84,6 +87,14 @@ export class AuthApi {
       // Check the password again if the auth store changed before the entry was applied.
       if (store.revision === revision) return { header, token: await tokens.issue(name, revision, token ?? '') };
     }
+  }
+
+  /** A member that has left Raft serves only its snapshot, so it sends all other users to its peers. */
+  async #authenticateLocally(caller: Caller, name: string, password: string): Promise<AuthenticateResponseInit> {
+    const { authenticator, randomToken } = this.#deps;
+    if (authenticator.enabled && !authenticator.maySaveSnapshots(name)) throw walDeleted();
+    await this.#checkPassword(caller, name, password);
+    return { token: authenticator.localTokenFor(name, randomToken()) };
   }
 
   async #checkPassword(caller: Caller, name: string, password: string): Promise<void> {

@@ -29,6 +29,8 @@ export interface PermittedRange {
 
 export class Authenticator {
   readonly #deps: AuthenticatorDeps;
+  /** The users of the tokens that only this member knows. At most one token per user. */
+  #localTokens: Map<string, string> | undefined;
 
   constructor(deps: AuthenticatorDeps) {
     this.#deps = deps;
@@ -45,6 +47,8 @@ export class Authenticator {
     if (caller === SELF) return this.self();
     const { token, commonName } = caller;
     if (token !== undefined) {
+      const username = this.#localTokens?.get(token);
+      if (username !== undefined) return { username, revision: store.revision };
       const found = tokens.identify(token, store.revision, caller);
       return found instanceof Promise ? found.then(valid) : valid(found);
     }
@@ -88,6 +92,22 @@ export class Authenticator {
   /** Like requireAdmin(), but also admits users with the snapshot role. */
   async requireSnapshots(caller: Caller): Promise<void> {
     if (this.enabled) await this.permit(caller, (store, who) => store.checkAdmin(who, this.#deps.snapshotRole));
+  }
+
+  maySaveSnapshots(username: string): boolean {
+    const { store, snapshotRole = ROOT } = this.#deps;
+    return store.hasRole(username, ROOT) || store.hasRole(username, snapshotRole);
+  }
+
+  /**
+   * For a member that has left Raft. Its passwords may be outdated, so no other member must accept the token, as all
+   * would accept a JWT. `fresh` is a random text.
+   */
+  localTokenFor(username: string, fresh: string): string {
+    this.#localTokens ??= new Map();
+    const [token = fresh] = this.#localTokens.entries().find(([, holder]) => holder === username) ?? [];
+    this.#localTokens.set(token, username);
+    return token;
   }
 
   /** Rejects with UserEmpty or InvalidAuthToken. */

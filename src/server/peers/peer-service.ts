@@ -49,6 +49,7 @@ export interface PeerServiceDeps {
     | 'clock'
     | 'cluster'
     | 'core'
+    | 'disk'
     | 'jobs'
     | 'logger'
     | 'memberId'
@@ -208,7 +209,8 @@ export class PeerService implements PeerHandler {
   }
 
   removedFromCluster(): void {
-    this.#deps.onRemoved();
+    // An exit would destroy the open files, which may hold writes that a recovered cluster lacks.
+    if (!this.#deps.server.disk.isWalDeleted) this.#deps.onRemoved();
   }
 
   members(): readonly Member[] {

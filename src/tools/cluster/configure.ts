@@ -28,6 +28,7 @@ import {
 } from './destination.ts';
 import { ensureKey, readBytes } from './files.ts';
 import { locateCluster, requireOriginal, type ClusterAddress } from './identity.ts';
+import { requireOtherCopy } from './own-member.ts';
 import { chooseSettings, type Given } from './inputs.ts';
 import type { Invitation } from './invitation.ts';
 import { findMember } from './leave.ts';
@@ -200,6 +201,7 @@ class Configure {
         );
       return 'unchanged';
     }
+    await requireOtherCopy(this.#context, this.#installed);
     const runs = this.#self?.state !== undefined || host.isRunning(config.dataDir);
     const downtime = runs ? whyDowntime(this.#view, this.#self) : undefined;
     if (downtime !== undefined && !allowsDowntime)

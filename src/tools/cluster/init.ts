@@ -9,6 +9,7 @@ import { messageOf } from '#core/base/thrown.ts';
 import { hasData } from './files.ts';
 import { requireOriginal } from './identity.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
+import { requireOtherCopy } from './own-member.ts';
 import { checkDiskSpace, checkNotDialed, checkPorts, warnOfSmallVolume } from './preflight.ts';
 import { listGenerations } from './read-backup.ts';
 import { readRecord, writeRecord } from './record.ts';
@@ -34,6 +35,7 @@ export async function init(setup: Setup, bootstrap: Bootstrap): Promise<void> {
       if (host.isManaged) await setup.awaitServing();
     },
   };
+  await requireOtherCopy(context, setup.installed);
   if (checkMachine(setup)) {
     const intent = `The cluster exists already. ${host.layout.configFile} stays as it is.`;
     await requireOriginal(host, setup.installed);

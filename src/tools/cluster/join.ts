@@ -16,7 +16,7 @@ import { pairOf } from './host.ts';
 import { isCopied, locateCluster, requireOriginal } from './identity.ts';
 import { joinRecordOf, planJoin, type Joiner, type JoinPlan } from './join-plan.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
-import { requireNoQuorum } from './own-member.ts';
+import { requireNoQuorum, requireOtherCopy, type OpenCopy } from './own-member.ts';
 import { acceptsConnections, checkDiskSpace, checkInbound, checkPorts, warnOfSmallVolume } from './preflight.ts';
 import { readRecord, writeRecord, type JoinRecord } from './record.ts';
 import { backupKeyIdOf } from './settings.ts';
@@ -156,8 +156,9 @@ class Join {
     const databaseBytes = Math.max(...voters.map(({ state }) => state.databaseBytes));
     if (!ownsData) checkDiskSpace(dataDir, databaseBytes);
     warnOfSmallVolume(context, dataDir, planned.config.quotaBytes, databaseBytes);
+    const isOfCluster = ({ clusterId }: OpenCopy): boolean => clusterId === this.#view.clusterId;
     if (this.#former === undefined) await checkPorts(context, machine);
-    else if (!ownsData)
+    else if (!ownsData && !(await requireOtherCopy(context, this.#former, isOfCluster)))
       await requireNoQuorum(context, this.#former, 'run `quorate leave`, or stop it if that cluster is obsolete');
     for (const voter of voters) {
       await Promise.any(voter.peerUrls.map((url) => this.#api.reachPeer(url))).catch((error: AggregateError) => {

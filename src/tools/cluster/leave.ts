@@ -1,6 +1,7 @@
 /** `leave`: removes a running member without an election, and keeps its data. */
 import { readInstalled, type Installed } from './config-file.ts';
 import { hasDataOf, whyNotOwn, type ClusterAddress } from './identity.ts';
+import { requireOtherCopy } from './own-member.ts';
 import { whyNotRemove } from './quorum.ts';
 import { readRecord, writeRecord } from './record.ts';
 import { briefly, observeQuorum, Refusal, retry, runSteps, type Context, type Step } from './steps.ts';
@@ -61,6 +62,7 @@ export async function leave(context: Context, { endpoints, clusterId }: ClusterA
   const api = context.connect();
   let view = await retry(briefly(context), () => observeQuorum(api, endpoints, clusterId));
   const own = await ownLeaver(context, view, who);
+  await requireOtherCopy(context, own, (copy) => copy.clusterId === view.clusterId);
   const member = findMember(view, who);
   const remaining = [...endpointsOf(view.members.filter((each) => each !== member)), ...endpoints];
   // An obstacle may pass, because no member serves during a change of leader.

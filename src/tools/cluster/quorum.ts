@@ -1,4 +1,5 @@
 /** Decides whether a cluster can do without a member. Each `why…` function returns undefined if it can. */
+import { SAVE_FIRST, WAL_DELETED } from '../doctor/deleted-wal.ts';
 import { labelOf, servingVoters, votersOf, type ClusterView, type MemberView } from './view.ts';
 
 export function quorumOf(voters: number): number {
@@ -7,7 +8,9 @@ export function quorumOf(voters: number): number {
 
 /** `id` is undefined for a member that the cluster does not list. */
 export function whyNotStop(view: ClusterView, id: string | undefined): string | undefined {
-  return whyNoQuorum(view, id, votersOf(view).length);
+  const obstacle = whyNoQuorum(view, id, votersOf(view).length);
+  const isWalDeleted = view.members.some((member) => member.id === id && member.state?.isWalDeleted === true);
+  return obstacle !== undefined && isWalDeleted ? `${WAL_DELETED}, and ${SAVE_FIRST}` : obstacle;
 }
 
 export function whyNotRemove(view: ClusterView, id: string): string | undefined {
@@ -17,6 +20,8 @@ export function whyNotRemove(view: ClusterView, id: string): string | undefined 
 
 /** Silence towards this machine proves nothing, so every serving voter must have lost the member too. */
 export function whyNotReplace(view: ClusterView, lost: MemberView): string | undefined {
+  // Such a member has left Raft for good.
+  if (lost.state?.isWalDeleted === true) return whyNotRemove(view, lost.id);
   if (lost.state !== undefined) return 'it responds; use `quorate leave` for a member that runs';
   const connected = view.members.find(({ state }) => state?.connectedTo?.includes(lost.id));
   if (connected !== undefined) return `${labelOf(connected)} is connected to it`;

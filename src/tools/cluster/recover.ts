@@ -12,7 +12,7 @@ import type { Growth } from '#adapters/backup/branches.ts';
 import { REVISIONS_AHEAD } from '#member/restore/restore-backup.ts';
 import { hasData, treeBytes } from './files.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
-import { requireNoQuorum } from './own-member.ts';
+import { requireNoQuorum, requireOtherCopy, type OpenCopy } from './own-member.ts';
 import { acceptsConnections, checkDiskSpace, checkPorts } from './preflight.ts';
 import { BACKUP_IDLE_MS } from './read-backup.ts';
 import { readRecord, writeRecord, type RecoverRecord } from './record.ts';
@@ -29,7 +29,7 @@ import {
 import type { Setup } from './setup.ts';
 import { checkStaging, type Staging } from './staging.ts';
 import { Refusal, retry, runSteps, type Step } from './steps.ts';
-import { endpointsOf, labelOf, votersOf, type ClusterView, type ListedMember } from './view.ts';
+import { endpointsOf, labelOf, votersOf, type ClusterView, type ListedMember, type MemberStatus } from './view.ts';
 import { asidePathOf } from './wal-directory.ts';
 
 export interface NewIdentity {
@@ -62,6 +62,8 @@ export interface RecoveryRequest {
   readonly survivors: Survivors;
   /** If `from` is the backup or a snapshot: the survivors without the directories, which running members hold. */
   readonly rewind?: Survivors | undefined;
+  /** With `rewind`: the highest revision of the snapshot files. */
+  savedRevision?(): Promise<number>;
   /** The source to use, in place of the newest. */
   readonly from: string | undefined;
   /** Differs if the arguments could lead to another state. */
@@ -91,27 +93,47 @@ const START = 'Start the member';
 const WATCH_INTERVALS = 3;
 const WATCH_MS_MAX = 30_000;
 
-/** Changes nothing, but stops this machine's member while it reads the directory. It never stops a member of a quorum. */
+/**
+ * Changes nothing, but stops this machine's member while it reads the directory. It never stops a member of a quorum, or
+ * one that runs on a deleted WAL.
+ */
 export async function planRecovery(setup: Setup, request: RecoveryRequest): Promise<RecoveryPlan> {
   checkStaging(setup);
-  if (request.rewind !== undefined) {
-    const serving = (await observeAll(setup, request)).find(({ hasQuorum }) => hasQuorum);
-    if (serving !== undefined) return planRewind(setup, { ...request, survivors: request.rewind }, serving);
+  const { rewind } = request;
+  if (rewind !== undefined) {
+    const views = await observeAll(setup, request);
+    const serving = views.find(({ hasQuorum }) => hasQuorum);
+    if (serving !== undefined) return planRewind(setup, { ...request, survivors: rewind }, serving);
+    if (await requireSaved(setup, request))
+      return rehearse(setup, { ...request, survivors: rewind }, views.flatMap(votersOf));
   }
-  return whileStopped(setup, request, async (listed) => {
-    const { survey, chosen, laterVoters } = await choose(setup, request);
-    if (chosen === undefined) return { chosen, obstacles: [choiceText(survey)] };
-    const restored = await request.survivors.rehearse(chosen);
-    const voters = [...restored.voters, ...laterVoters, ...listed];
-    warnOfUnlisted(setup, voters, request);
-    return {
-      chosen: { ...chosen, revision: restored.revision },
-      obstacles: [
-        ...(await liveWriters(setup, request, chosen, voters)),
-        ...(await obstaclesOf(setup, voters, request.gone)),
-      ],
-    };
-  });
+  return whileStopped(setup, request, (listed) => rehearse(setup, request, listed));
+}
+
+async function rehearse(
+  setup: Setup,
+  request: RecoveryRequest,
+  listed: readonly ListedMember[],
+): Promise<RecoveryPlan> {
+  const { survey, chosen, laterVoters } = await choose(setup, request);
+  if (chosen === undefined) return { chosen, obstacles: [choiceText(survey)] };
+  const restored = await request.survivors.rehearse(chosen);
+  const voters = [...restored.voters, ...laterVoters, ...listed];
+  warnOfUnlisted(setup, voters, request);
+  return {
+    chosen: { ...chosen, revision: restored.revision },
+    obstacles: [
+      ...(await liveWriters(setup, request, chosen, voters)),
+      ...(await obstaclesOf(setup, voters, request.gone)),
+    ],
+  };
+}
+
+/** Resolves to whether this machine's member runs on a deleted WAL. Refuses unless a given snapshot then has its revision. */
+function requireSaved({ context, installed }: Setup, request: RecoveryRequest): Promise<boolean> {
+  const isSaved = async ({ revision = Infinity }: OpenCopy): Promise<boolean> =>
+    request.rewind !== undefined && ((await request.savedRevision?.()) ?? 0) >= revision;
+  return requireOtherCopy(context, installed, isSaved, 'run `quorate recover --from FILE`');
 }
 
 async function planRewind(setup: Setup, request: RecoveryRequest, serving: ClusterView): Promise<RecoveryPlan> {
@@ -357,7 +379,10 @@ async function whileStopped<T>(
       ...views.flatMap((view) => votersOf(view).map(listedOf)),
     ];
     const advice = 'check `quorate members` and `quorate certs`';
-    if (installed && ((await requireNoQuorum(context, installed, advice)) || host.mayStart?.() === true)) {
+    const runs =
+      (await requireSaved(setup, request)) ||
+      (installed !== undefined && ((await requireNoQuorum(context, installed, advice)) || host.mayStart?.() === true));
+    if (runs) {
       report.say("Stopping this machine's member, which has no quorum, to read its directory.");
       writeRecord(host.layout, { ...record, paused: listed });
       await host.pause(dataDir);
@@ -427,7 +452,8 @@ async function obstaclesOf(setup: Setup, voters: readonly ListedMember[], gone: 
     [...othersOf(setup, voters), ...former].map(async (voter) => {
       const open = await Promise.all([...voter.peerUrls, ...voter.clientUrls].map(acceptsConnections));
       const responds = open.includes(true);
-      return { ...voter, responds, problem: responds ? await whyNotAsked(setup, voter) : undefined };
+      if (!responds) return { ...voter, responds };
+      return { ...voter, responds, problem: await whyNotAsked(setup, voter), openCopy: await openCopyOf(setup, voter) };
     }),
   );
   // A state may list voters that the machine did not know of. The advice to stop them must not cost a quorum.
@@ -443,6 +469,12 @@ async function whyNotAsked(setup: Setup, { peerUrls }: ListedMember): Promise<st
     () => undefined,
     (error: AggregateError) => error.errors.map(messageOf).join('; '),
   );
+}
+
+async function openCopyOf(setup: Setup, { clientUrls }: ListedMember): Promise<MemberStatus | undefined> {
+  const api = setup.context.connect(await setup.temporaryCredentials());
+  const status = await Promise.any(clientUrls.map(async (url) => api.status(url))).catch(() => undefined);
+  return status?.isWalDeleted === true ? status : undefined;
 }
 
 async function requireGone(setup: Setup, voters: readonly ListedMember[], gone: readonly string[]): Promise<void> {

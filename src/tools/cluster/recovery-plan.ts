@@ -2,7 +2,8 @@
 import type { Growth } from '#adapters/backup/branches.ts';
 import { lastRestorePoint } from '#adapters/backup/catalog.ts';
 import { clusterTagOf } from '#adapters/backup/names.ts';
-import { labelOf, type ListedMember } from './view.ts';
+import { SAVE_FIRST } from '../doctor/deleted-wal.ts';
+import { labelOf, type ListedMember, type MemberStatus } from './view.ts';
 
 export const BACKUP = 'backup';
 
@@ -78,6 +79,8 @@ export interface OldVoter extends ListedMember {
   readonly responds: boolean;
   /** Why it cannot be asked, although it responds. */
   readonly problem?: string | undefined;
+  /** Its own report, if it runs on a deleted WAL. */
+  readonly openCopy?: Pick<MemberStatus, 'revision'> | undefined;
 }
 
 /**
@@ -86,20 +89,30 @@ export interface OldVoter extends ListedMember {
  */
 export function recoveryObstacles(others: readonly OldVoter[], gone: readonly string[]): string[] {
   const unnamed = others.filter(({ id, name, responds }) => !responds && !gone.includes(name) && !gone.includes(id));
-  const responding = new Map(others.filter(({ responds }) => responds).map((voter) => [labelOf(voter), voter.problem]));
+  const responding = new Map(others.filter(({ responds }) => responds).map((voter) => [labelOf(voter), voter]));
   return [
-    ...Array.from(responding, ([label, problem]) =>
-      problem !== undefined
-        ? `${label} still responds, but cannot be asked whether it has a quorum (${problem}): if the CA has changed, ` +
-          'give a new invitation. Stop it only if `quorate members` there shows no quorum'
-        : `${label} still responds, and may hold a newer state: stop it, and compare its directory with \`quorate recover\``,
-    ),
+    ...Array.from(responding, ([label, voter]) => respondingText(label, voter)),
     ...(unnamed.length === 0
       ? []
       : [
           `unreachable voters may only be cut off: make sure that they are off, and add --gone ${[...new Set(unnamed.map(labelOf))].join()}`,
         ]),
   ];
+}
+
+function respondingText(label: string, { problem, openCopy }: OldVoter): string {
+  if (openCopy !== undefined) {
+    return (
+      `${label} runs on a deleted WAL at revision ${openCopy.revision}, and ${SAVE_FIRST}. ` +
+      'Then stop it, and give the snapshot with the highest revision to `quorate recover`'
+    );
+  }
+  if (problem === undefined)
+    return `${label} still responds, and may hold a newer state: stop it, and compare its directory with \`quorate recover\``;
+  return (
+    `${label} still responds, but cannot be asked whether it has a quorum (${problem}): if the CA has changed, ` +
+    'give a new invitation. Stop it only if `quorate members` there shows no quorum'
+  );
 }
 
 /** `voters` are those of the replaced cluster. Earlier releases do not record which of them writes. */

@@ -28,6 +28,8 @@ export interface MemberStatus {
   readonly clusterVersion?: string | undefined;
   /** undefined unless a downgrade is enabled. */
   readonly downgradeTarget?: string | undefined;
+  /** It refuses writes, and a stop destroys its data. */
+  readonly isWalDeleted?: boolean;
 }
 
 export interface MemberState extends MemberStatus {

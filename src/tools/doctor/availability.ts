@@ -7,6 +7,7 @@ import {
   REJOINING_WAIT,
   rejoiningAdvice,
 } from '#core/raft/rejoining-advice.ts';
+import { SAVE_FIRST, SEE_DELETED_WAL, WAL_DELETED } from './deleted-wal.ts';
 import { isStalled } from './disk.ts';
 import {
   CATCH_UP_MS,
@@ -39,7 +40,10 @@ const BRING_BACK = 'bring the others back before you restart any member';
 /** `hidden`: this machine cannot reach the member, which does not prove that it is down. */
 type Condition = 'serving' | 'not-serving' | 'down' | 'hidden';
 
-function conditionOf({ members }: ClusterFacts, { id, ports, isLearner }: MemberFacts): Condition {
+function conditionOf({ members }: ClusterFacts, member: MemberFacts): Condition {
+  const { id, ports, isLearner } = member;
+  // A sole voter still serves reads.
+  if (hasDeletedWal(member)) return 'not-serving';
   // A learner serves no linearizable reads.
   if (ports.some(({ readError }) => isLearner || readError === undefined)) return 'serving';
   if (ports.length > 0) return 'not-serving';
@@ -57,7 +61,24 @@ function hasLostQuorum(facts: ClusterFacts): boolean {
   return votersIn(facts, 'serving').length === 0 && votersIn(facts, 'not-serving').length > 0;
 }
 
-function wayOut({ local }: ClusterFacts): string {
+function hasDeletedWal({ state }: MemberFacts): boolean {
+  return known(state)?.isWalDeleted === true;
+}
+
+/** Replaces all other advice on a lost quorum, which would stop such a member. */
+function lastCopyAdvice(facts: ClusterFacts): string | undefined {
+  const names = facts.members.filter(hasDeletedWal).map(({ name }) => name);
+  if (names.length === 0 || votersIn(facts, 'serving').length > 0) return undefined;
+  return `the WAL of ${names.join(', ')} was deleted. On each such member, ${SAVE_FIRST}. Then ${SEE_DELETED_WAL}`;
+}
+
+function restoreQuorum(facts: ClusterFacts): string {
+  return lastCopyAdvice(facts) === undefined ? RESTORE_QUORUM : 'stop no member yet: see the check "quorum"';
+}
+
+function wayOut(facts: ClusterFacts): string {
+  const { local } = facts;
+  if (lastCopyAdvice(facts) !== undefined) return restoreQuorum(facts);
   if (local === undefined) return ANY_WAY_OUT;
   return local.canRecover
     ? RECOVER
@@ -75,13 +96,16 @@ export function checkMembers(facts: ClusterFacts): Findings {
   const { members, strays, missingList } = facts;
   const findings = [
     ...splitFindings(facts),
-    ...members.flatMap((member) => about(member, memberFinding(facts, member))),
+    ...members.flatMap((member) => (hasDeletedWal(member) ? [] : about(member, memberFinding(facts, member)))),
     ...strays.map((stray) => strayFinding(stray, facts)),
   ].map((each) =>
     each.status === 'failure' && each.members.length > 0 && hasLostQuorum(facts)
-      ? { ...each, next: RESTORE_QUORUM }
+      ? { ...each, next: restoreQuorum(facts) }
       : each,
   );
+  const advice = lastCopyAdvice(facts) === undefined ? 'the others serve, so replace it:' : `${SAVE_FIRST}. Then`;
+  for (const member of members.filter(hasDeletedWal))
+    findings.push(...about(member, failure(WAL_DELETED, `${advice} ${SEE_DELETED_WAL}`)));
   if (missingList === undefined || members.length === 0) return findings;
   const next = 'name a voter in --endpoints; with authentication, give --user, which needs a quorum';
   return [...findings, unknown(`cannot list the members: ${missingList.reason}`, next)];
@@ -150,6 +174,8 @@ export function checkQuorum(facts: ClusterFacts): Findings {
     return ok(`a linearizable read succeeded${leader === undefined ? '' : `; ${leader.name} leads`}`);
   }
   const reached = votersIn(facts, 'not-serving').map(({ name }) => name);
+  const lastCopy = lastCopyAdvice(facts);
+  if (lastCopy !== undefined) return failure('no voter that was reached accepts writes', lastCopy);
   if (reached.length === 0) return unknown('no voter was reached', SEE_MEMBERS);
   return failure(`linearizable reads fail on every voter that was reached: ${reached.join(', ')}`, quorumAdvice(facts));
 }
@@ -168,7 +194,7 @@ export function checkFaultTolerance(facts: ClusterFacts): Findings {
     if (serving + hidden < voters) return [warning(count, BRING_BACK), ...links];
     return hidden > 0 ? [unknown(count, SEE_MEMBERS), ...links] : links;
   }
-  if (serving + hidden < voters) return warning(evidence, hasLostQuorum(facts) ? RESTORE_QUORUM : BRING_BACK);
+  if (serving + hidden < voters) return warning(evidence, hasLostQuorum(facts) ? restoreQuorum(facts) : BRING_BACK);
   if (voters === 2) return warning(evidence, 'add a third voter');
   if (hidden > 0) return unknown(count, SEE_MEMBERS);
   if (voters === 1) return note('a single voter tolerates no failure', 'run three members for high availability');

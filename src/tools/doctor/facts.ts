@@ -119,6 +119,7 @@ export interface ReportedState {
   readonly quotaBytes: Observed<number>;
   /** The types of the cluster's active alarms. */
   readonly alarms: Observed<readonly string[]>;
+  readonly isWalDeleted?: boolean;
 }
 
 export interface Scrape {

@@ -120,6 +120,23 @@ describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 
     expect(await cp1.clusterVersion()).toBe(etcdSeries());
   });
 
+  test('no command stops a member whose WAL was deleted, until recover has its snapshot', async () => {
+    const { nodes, writer, work } = await startCluster(1);
+    const [cp1] = nodes;
+    await cp1.run(...cp1.adopt, ...APPLY);
+    const starts = cp1.kubelet.starts.get('etcd');
+    rmSync(cp1.path('var/lib/etcd/member'), { recursive: true, maxRetries: 5 });
+    await expect.poll(async () => (await cp1.attempt(['members'])).error, { timeout: 60_000 }).toContain('WAL');
+    for (const words of [['recover'], ['revert', ...APPLY], ['configure', '--set=max-txn-ops=200', '--allow-downtime']])
+      expect((await cp1.attempt(words)).error).toMatch(/Error: .*quorate snapshot save/);
+    const file = join(work, 'last.db');
+    await cp1.run('snapshot', 'save', file);
+    await cp1.run('recover', '--from', file);
+    expect(cp1.kubelet.starts.get('etcd')).toBe(starts);
+    await cp1.run('recover', '--from', file, '--apply');
+    await writer.expectNoLoss();
+  });
+
   test('configure restarts the pod for a new key, and recover stops a pod that is between two starts', async () => {
     const { nodes, writer, work } = await startCluster(1);
     const [cp1] = nodes;

@@ -7,7 +7,7 @@ import { AuthClient } from '../../support/auth-client.ts';
 import { http } from '../../support/http.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { quorateOutput } from '../../support/run-subcommand.ts';
+import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
 import { eventually, until } from '../../support/until.ts';
 
@@ -88,4 +88,29 @@ test('a member with other voters stops leading, acknowledging and voting, and re
   cluster.reconfigure(victim);
   await cluster.launch(victim);
   expect((await victim.client.range({ key: 'after' })).kvs).toHaveLength(1);
+});
+
+test('without a quorum, the root password suffices for a snapshot, and doctor asks for one', async () => {
+  const cluster = await TestCluster.start(['quorate', 'quorate'], ['--bcrypt-cost=4']);
+  onTestFinished(() => cluster.stop());
+  const [first, second] = cluster.members as [ClusterMember, ClusterMember];
+  const auth = new AuthClient(first.client);
+  await first.client.put({ key: 'kept' });
+  await auth.addUser('app', 'secret');
+  await auth.enableWithRoot('secret');
+  await deleteUnder(first, '.');
+
+  await expect(first.client.snapshot().drain()).rejects.toThrow('user name is empty');
+  await expect(auth.login('root', 'other')).rejects.toThrow('authentication failed');
+  await expect(auth.login('app', 'secret')).rejects.toThrow(REFUSAL);
+  await logIn(first.client);
+  const restored = await restoreSnapshot(first.client);
+  await logIn(restored);
+  expect((await restored.range({ key: 'kept' })).kvs).toHaveLength(1);
+  second.client.metadata = first.client.metadata;
+  await expect(second.client.status()).rejects.toThrow('invalid auth token');
+
+  // Without a login, only the metrics show the deletion.
+  const { out } = await runQuorate('doctor', '--endpoints', first.server.clientUrl, '--command-timeout=2s');
+  expect(out).toMatch(/FAILURE +quorum.*\n.*snapshot save/);
 });

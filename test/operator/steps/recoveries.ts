@@ -1,13 +1,15 @@
 /** Steps that run `recover`, with and without need. */
+import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { achieve, identityFlags, pursue, withFlags } from '../advice.ts';
 import { checkBackup, currentGeneration } from '../backup.ts';
+import { call } from '../client.ts';
 import { execute, invite, succeed } from '../command.ts';
 import { BACKUP_INTERVAL_MS } from '../effects.ts';
-import { partition, powerOff, reinstall } from '../events.ts';
-import type { Machine } from '../machine.ts';
-import { requireWrite } from '../observe.ts';
-import { ensure, type Command, type World } from '../world.ts';
+import { loseDisk, partition, powerOff, reinstall } from '../events.ts';
+import type { Machine, Result } from '../machine.ts';
+import { awaited, requireWrite } from '../observe.ts';
+import { ensure, namesOf, type Command, type World } from '../world.ts';
 import { anySpare } from './membership.ts';
 import type { Steps } from './step.ts';
 
@@ -89,6 +91,44 @@ async function goBack(world: World): Promise<string> {
   return `--${flag}`;
 }
 
+/** Deletes the files of all running members. The model has no such state, so the commands run without its checks. */
+async function cleanUp(world: World): Promise<string> {
+  const members = world.holders();
+  const runs = members.map(({ host }) => host.run);
+  world.log(`event: a clean-up deletes the data under ${namesOf(members)}`);
+  for (const dir of members.flatMap(({ host }) => [host.paths.data, host.paths.wal]))
+    rmSync(dir, { recursive: true, force: true, maxRetries: 10 });
+  const revisionOf = async (machine: Machine): Promise<number> => {
+    const { header, errors = [] } = await call(machine, 'maintenance/status', {});
+    if (!errors.join().includes('WAL')) throw new Error(`${machine.name} reports no deletion`);
+    return Number(header.revision);
+  };
+  const revisions = await awaited('effect', 'the members notice', () => Promise.all(members.map(revisionOf)));
+  const machine = members[revisions.indexOf(Math.max(...revisions))]!;
+  const run = (verb: string, ...words: string[]): Promise<Result> =>
+    machine.quorate([...verb.split(' '), ...words, ...machine.host.wordsFor(verb)], (text) => world.log(`    ${text}`));
+  const [verb = '', ...words] = world.pick([
+    ['recover'],
+    ['recover', '--apply', `--gone=${members.map(({ name }) => name).join()}`],
+    ['configure', '--set=max-txn-ops=700', '--allow-downtime', '--timeout=1s'],
+    ['can-stop'],
+    ['doctor'],
+  ]);
+  const { status, text } = await run(verb, ...words);
+  const areRunning = members.every(({ host }, at) => host.run === runs[at]);
+  ensure(areRunning, 'writes', `${verb} has stopped a member whose open files are the last copy`);
+  ensure(status !== 0 && text.includes('snapshot save'), 'advice', `${verb} does not lead to a snapshot: ${text}`);
+  const from = world.file('snapshot');
+  const saved = await run('snapshot save', from, '--dial-timeout=20s');
+  ensure(saved.status === 0, 'advice', `snapshot save fails: ${saved.text}`);
+  const old = world.main;
+  for (const each of members) await loseDisk(world, each);
+  await completeRecovery(world, withFlags(recoveryOn(world, machine), { from }));
+  const lost = [...old.owed.keys()].filter((key) => !world.main.owed.has(key));
+  ensure(lost.length === 0, 'writes', `the snapshot lacks ${lost.length} acknowledged writes`);
+  return verb;
+}
+
 export const RECOVERIES: Steps = {
   recover: {
     weight: (world) => !world.hasQuorum && 20,
@@ -99,6 +139,12 @@ export const RECOVERIES: Steps = {
     weight: (world) => world.isHealthy && 1.5,
     leadsTo: ['old-machines-boot', 'join', 'repeat'],
     run: goBack,
+  },
+  'clean-up': {
+    // etcd does not notice.
+    weight: (world) => world.isHealthy && world.holders().every(({ host }) => host.takesInvitations) && 1,
+    leadsTo: ['join', 'examine'],
+    run: cleanUp,
   },
   'needless-recovery': {
     weight: (world) => world.hasQuorum && 2,

@@ -138,6 +138,9 @@ function collectDiskHealth(registry: MetricRegistry, { disk }: Server, slowDisk:
   registry.onExpose(() => {
     for (const writer of DISK_WRITERS) stalled.with(writer).set(disk.hasStalled(writer) ? 1 : 0);
   });
+  registry
+    .gauge('quorate_wal_deleted', 'Whether the WAL was deleted while the member runs.')
+    .collect(() => (disk.isWalDeleted ? 1 : 0));
   registry.counter('quorate_disk_stalls_total', 'Disk stalls that were detected.').collect(() => disk.total);
   registry
     .gauge('quorate_disk_slower_than_peers', 'Whether WAL syncs take much longer here than on the quorum.')

@@ -10,7 +10,7 @@ import type { Route } from './routes.ts';
 const HEAD_START_MS = 300;
 
 /**
- * Connects to the first member that serves. If none does, it takes one that is reachable, because `usage` and
+ * Connects to the first member that serves. If none does, it takes the first that is reachable, because `usage` and
  * `snapshot save` need no quorum. Rejects with the cause for each endpoint.
  */
 export async function chooseChannel(routes: readonly Route[], settings: ConnectionSettings): Promise<Channel> {
@@ -43,7 +43,7 @@ async function race(routes: readonly Route[], settings: ConnectionSettings): Pro
     chosen = await Promise.any(attempts);
     return chosen;
   } catch (error) {
-    chosen = reachable[0];
+    chosen = channels.find((channel) => reachable.includes(channel));
     if (chosen !== undefined) return chosen;
     // The routes after these are second attempts at the same endpoints.
     const causes = (error as AggregateError).errors.slice(0, endpoints).map(messageOf);

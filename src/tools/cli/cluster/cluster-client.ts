@@ -10,6 +10,7 @@ import { SystemNameService } from '#adapters/discovery/system-name-service.ts';
 import { parseMembers } from '#adapters/peer/member-json.ts';
 import { Refusal } from '../../cluster/steps.ts';
 import type { ClusterApi, ClusterView, ListedMember, LockApi, MemberState, MemberStatus } from '../../cluster/view.ts';
+import { reportsDeletedWal, SAVE_FIRST, WAL_DELETED } from '../../doctor/deleted-wal.ts';
 import { isQuorate, known, metric, quotaUsedBytes, type Scrape } from '../../doctor/facts.ts';
 import { shownFileDigest, shownSettings } from '../../doctor/shown-settings.ts';
 import { Channel } from '../client/channel.ts';
@@ -62,7 +63,8 @@ export class ClusterClient implements ClusterApi {
     const problemOf = (probe: Probe | string): string =>
       typeof probe === 'string'
         ? probe
-        : `${probe.state.url} is member ${probe.state.memberId} of cluster ${probe.state.clusterId}`;
+        : `${probe.state.url} is member ${probe.state.memberId} of cluster ${probe.state.clusterId}` +
+          (probe.state.isWalDeleted === true ? `, but ${probe.problem}` : '');
     const first = bestList(own(given));
     if (clusterId === undefined || first?.list === undefined) {
       const cluster = wantedId === undefined ? '' : ` of cluster ${wantedId}`;
@@ -169,7 +171,8 @@ export class ClusterClient implements ClusterApi {
     const corrupt = response.errors.some(
       (text) => text.includes('CORRUPT') && text.includes(`${response.header?.memberId}`),
     );
-    const problem = typeof linearizable === 'string' ? linearizable : corrupt ? 'it has the CORRUPT alarm' : undefined;
+    const fault = typeof linearizable === 'string' ? linearizable : corrupt ? 'it has the CORRUPT alarm' : undefined;
+    const problem = reportsDeletedWal(response.errors) ? `${WAL_DELETED}. Without a quorum, ${SAVE_FIRST}` : fault;
     const links = scrape?.metrics.get('etcd_network_active_peers') ?? [];
     const state: MemberState = {
       ...statusOf(url, response),
@@ -249,6 +252,7 @@ function statusOf(url: string, status: rpc.StatusResponse): MemberStatus {
     etcdVersion: status.version,
     clusterVersion: status.storageVersion || undefined,
     downgradeTarget: status.downgradeInfo?.enabled === true ? status.downgradeInfo.targetVersion : undefined,
+    isWalDeleted: reportsDeletedWal(status.errors),
   };
 }
 

@@ -23,7 +23,7 @@ import { columns } from './columns.ts';
 import { givenEndpoints, givenSettings, listOf, locked, optional, readInvitation, type Outcome } from './context.ts';
 import { withControlPlane, withTrial } from './kubeadm.ts';
 import { setupOf } from './membership.ts';
-import { keyIn, StoredSurvivors } from './survivors.ts';
+import { highestRevisionOf, keyIn, StoredSurvivors } from './survivors.ts';
 
 const WITHOUT_CA = `give --cacert and --ca-key, or --invitation. Without them, ${FORCE_NEW_CLUSTER}: see "Quorum loss" in docs/operations.md`;
 
@@ -61,6 +61,7 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     const request: RecoveryRequest = {
       survivors: survivorsIn(dirs),
       rewind: from === BACKUP || isFile(from ?? '') ? survivorsIn(dirs.filter(isFile)) : undefined,
+      savedRevision: () => highestRevisionOf(dirs.filter(isFile)),
       from,
       choice,
       gone: listOf(args, 'gone'),

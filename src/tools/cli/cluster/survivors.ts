@@ -312,6 +312,12 @@ async function committedRevision(paths: DirectoryPaths, found: DirectorySummary)
   return revision;
 }
 
+/** 0 if no file is a readable snapshot. */
+export async function highestRevisionOf(files: readonly string[]): Promise<number> {
+  const candidates = await Promise.all(files.map(snapshotCandidate));
+  return Math.max(0, ...candidates.map(({ revision = 0 }) => revision));
+}
+
 function snapshotCandidate(source: string): Promise<Candidate> {
   return snapshotStatus(source).then(
     ({ revision }) => ({ source, revision: Math.max(1, revision), detail: 'a snapshot file' }),

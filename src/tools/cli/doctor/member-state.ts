@@ -3,6 +3,7 @@
  * etcd 3.5 reserves it for root.
  */
 import { isQuorate, metric, Missing, type ReportedState, type Observed, type Scrape } from '../../doctor/facts.ts';
+import { reportsDeletedWal } from '../../doctor/deleted-wal.ts';
 import type { StatusResponse } from '#core/gen/rpc.ts';
 
 const QUOTA = 'etcd_server_quota_backend_bytes';
@@ -20,6 +21,7 @@ export function stateOf(status: Observed<StatusResponse>, scrape: Observed<Scrap
     quotaBytes: status.dbSizeQuota || (scrape instanceof Missing ? scrape : metric(scrape, QUOTA)),
     // The Alarm RPC would need a quorum, and append to the log.
     alarms: status.errors.flatMap((error) => /alarm:\s*(\w+)/.exec(error)?.[1] ?? []),
+    isWalDeleted: reportsDeletedWal(status.errors),
   };
 }
 
@@ -39,5 +41,6 @@ function stateInMetrics(scrape: Scrape, status: Missing): ReportedState {
     quotaBytes: metric(scrape, QUOTA),
     // etcd 3.5 lacks this metric, and later releases may omit an alarm that predates their start.
     alarms: alarms.length > 0 || isQuorate(scrape) ? alarms : status,
+    isWalDeleted: metric(scrape, 'quorate_wal_deleted') > 0,
   };
 }

@@ -6,6 +6,7 @@ import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { DataDirectory } from '#member/bootstrap/directory/data-directory.ts';
 import { warningLines } from '../config-file.ts';
 import { checkEtcdPeers, etcdPeersOf } from '../etcd-peers.ts';
+import { requireOtherCopy } from '../own-member.ts';
 import { briefly, Refusal, retry, runSteps, type Step } from '../steps.ts';
 import { labelOf } from '../view.ts';
 import { isAdopted, readAdoption, unfinishedSwitch, updateAdoption } from './adoption.ts';
@@ -63,6 +64,7 @@ interface Plan {
 
 export async function adopt(context: NodeContext, request: SwitchRequest, choice: ImageChoice): Promise<Switched> {
   const member = new NodeMember(context);
+  await requireOtherCopy(context, member.installed);
   const plan = resumption(member, request, 'adopt', choice.isNamed ? choice.image : undefined);
   return execute(member, plan ?? (await planAdoption(member, request, choice)), request);
 }
@@ -70,6 +72,7 @@ export async function adopt(context: NodeContext, request: SwitchRequest, choice
 /** `image` replaces the etcd image that the node ran before. */
 export async function revert(context: NodeContext, request: SwitchRequest, image?: string): Promise<Switched> {
   const member = new NodeMember(context);
+  await requireOtherCopy(context, member.installed);
   const plan = resumption(member, request, 'revert', image);
   return execute(member, plan ?? (await planReversion(member, request, image)), request);
 }

@@ -3,7 +3,13 @@ import { describe, expect, test } from 'vitest';
 import { parseMetrics } from '#core/base/metrics-text.ts';
 import { reportText } from '#tools/cli/doctor/report-text.ts';
 import { runChecks, type CheckName } from '#tools/doctor/checks.ts';
-import { Missing, type ClusterFacts, type MemberFacts, type VisibleFlags } from '#tools/doctor/facts.ts';
+import {
+  Missing,
+  type ClusterFacts,
+  type MemberFacts,
+  type ReportedState,
+  type VisibleFlags,
+} from '#tools/doctor/facts.ts';
 
 const NAMES = ['a', 'b', 'c'];
 const SYNCS = 'etcd_disk_wal_fsync_duration_seconds';
@@ -122,6 +128,33 @@ test.each([
   expect(findings.map(({ status, evidence, next }) => `${status} ${evidence}; ${next}`)).toEqual([
     expect.stringMatching(expected),
   ]);
+});
+
+describe('a deleted WAL', () => {
+  const deleted = (name: string): MemberFacts => {
+    const facts = member(name);
+    return { ...facts, state: { ...(facts.state as ReportedState), isWalDeleted: true } };
+  };
+  const cutOff = (facts: MemberFacts): MemberFacts => ({
+    ...facts,
+    ports: facts.ports.map((port) => ({ ...port, readError: 'no leader' })),
+  });
+
+  test.for([
+    ['a sole voter, which still serves reads', [deleted('a')]],
+    ['two of three voters', [cutOff(deleted('a')), cutOff(deleted('b')), cutOff(member('c'))]],
+  ] as const)('of %s is a failure, and no advice stops a member before a snapshot', ([, members]) => {
+    const { report, problems } = examine({}, { members });
+    expect(problems).toContainEqual(expect.stringMatching(/^failure members \[a.*WAL was deleted/));
+    expect(reportText(report)).toMatch(/FAILURE +quorum.*\n.*snapshot save/);
+    expect(reportText(report)).not.toMatch(/stop every member|start or reconnect|replace it/);
+  });
+
+  test('beside a quorum needs a replacement', () => {
+    const { report, lines } = examine({}, { members: [member('a'), member('b'), cutOff(deleted('c'))] });
+    expect(reportText(report)).toMatch(/FAILURE +members +c: its WAL was deleted.*\n.*replace it/);
+    expect(lines).toContainEqual(expect.stringMatching(/^ok quorum/));
+  });
 });
 
 test('a healthy cluster has no problems, and every check reports ok', () => {
