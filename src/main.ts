@@ -124,7 +124,7 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
   const notifyReady = serviceNotifier(logger);
   // Exit with status 0, so that a supervisor need not restart the process. To systemd, any exit before READY=1 is a failure.
   const onRemoved = (): void => {
-    logger.warn('the member has been permanently removed from the cluster; its data directory is of no use any more');
+    logger.warn('the member has been permanently removed from the cluster; it exits, and keeps its data');
     shutDown(config, onFatal, server === undefined ? notifyReady() : undefined);
   };
   const onRunMark = (mark: RunMark): void => {

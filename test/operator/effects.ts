@@ -201,6 +201,7 @@ async function recovered(world: World, success: Success): Promise<void> {
   ensure(keys.size > 0, 'writes', 'recover shows the clients an empty store');
   cluster.backup = hasBackup ? old.backup : undefined;
   old.isReplaced = true;
+  cluster.givenUp = { cluster: old, names: /he members ([\w, ]+?) (?:stop|off) /.exec(text)?.[1]?.split(', ') ?? [] };
   world.main = cluster;
   await observe(world);
   const revision = await requireWrite(world, machine);

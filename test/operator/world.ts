@@ -45,6 +45,8 @@ export interface Cluster {
   backedUp?: number;
   /** A recovery has declared its machines gone. */
   isReplaced?: boolean;
+  /** The cluster that its recovery has replaced, and the names of the members that the command has given up. */
+  givenUp?: { readonly cluster: Cluster; readonly names: readonly string[] };
 }
 
 /** The member that a machine last ran. A clone has none. */

@@ -2,12 +2,13 @@
 import { messageOf } from '#core/base/thrown.ts';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MessageType, decodeMessage, type Message } from '#core/gen/raftpb.ts';
+import { wasGivenUp } from '#core/membership/given-up.ts';
 import { LimitedLogger } from '#server/limited-logger.ts';
 import { BodyReader } from './body-reader.ts';
 import { checked } from './codec/checksum.ts';
 import { MESSAGE_BYTES_MAX } from './codec/stream-codec.ts';
 import { SENDER_NOT_FOUND, TO_MISMATCH } from './error-texts.ts';
-import { headerText, hexId, isMember, parseHexId, refusal } from './headers.ts';
+import { CLUSTER_ID_MISMATCH, headerText, hexId, isMember, parseHexId, refusal } from './headers.ts';
 import { HttpFailure, respond, respondError, respondRemovedSender, hasMethod } from './http-response.ts';
 import type { PeerContext } from './peer-context.ts';
 import type { StreamKind } from './stream-reader.ts';
@@ -168,20 +169,31 @@ export class RaftEndpoints {
     respond(response, 200, `{"OK":true,"Now":"${now}"}\n`);
   }
 
-  /** Responds with 412 and returns false if the sender has an incompatible version or another cluster ID. */
+  /** Responds and returns false if the sender has an incompatible version or another cluster ID. */
   #admit(request: IncomingMessage, response: ServerResponse): boolean {
     const { self } = this.#context;
     response.setHeader('X-Etcd-Cluster-ID', hexId(self.clusterId));
     const reason = refusal(self, request.headers);
     if (reason === undefined) return true;
-    this.#refused.warn('refused a request from a member', {
+    const isGivenUp = reason === CLUSTER_ID_MISMATCH && this.#isGivenUp(request);
+    const message = isGivenUp ? 'told a member of the replaced cluster to stop' : 'refused a request from a member';
+    this.#refused.warn(message, {
       reason,
       'remote-peer-id': request.headers['x-server-from'],
       'remote-peer-version': request.headers['x-server-version'],
       'remote-peer-cluster-id': request.headers['x-etcd-cluster-id'],
     });
-    respondError(response, 412, reason);
+    if (isGivenUp) respondError(response, 410, 'removed member');
+    else respondError(response, 412, reason);
     return false;
+  }
+
+  /** Whether the recovery that created this cluster has given the sender up. */
+  #isGivenUp({ headers }: IncomingMessage): boolean {
+    const from = parseHexId(headerText(headers['x-server-from']) ?? '');
+    const clusterId = parseHexId(headerText(headers['x-etcd-cluster-id']) ?? '');
+    if (from === undefined || clusterId === undefined) return false;
+    return wasGivenUp(from, clusterId, (id) => this.#context.handler.isRemoved(id));
   }
 
   /** Responds and returns false if the message must not reach Raft. */

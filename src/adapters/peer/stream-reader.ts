@@ -153,7 +153,9 @@ export class StreamReader {
   /** Reads a refusal and resolves with its reason. */
   async #refused(response: IncomingMessage): Promise<string> {
     const { statusCode: status } = response;
-    if (status === 410) this.#deps.context.handler.removedFromCluster();
+    const { handler, self } = this.#deps.context;
+    const clusterId = response.headers['x-etcd-cluster-id'];
+    if (status === 410) handler.removedFromCluster(clusterId !== undefined && clusterId !== hexId(self.clusterId));
     try {
       const { body } = await readResponse(response);
       return `the peer answered ${status} ${body.toString('utf8').trim()}`;

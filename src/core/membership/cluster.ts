@@ -21,7 +21,7 @@ export interface MemberChange {
 
 const CLUSTER_VERSION_KEY = utf8Encode('clusterVersion');
 const DOWNGRADE_KEY = utf8Encode('downgrade');
-const REMOVED_MARK = utf8Encode('removed');
+export const REMOVED_MARK: Uint8Array = utf8Encode('removed');
 
 /** A member's id as text: lower-case hex without padding. */
 export function idText(id: bigint): string {

@@ -190,7 +190,7 @@ class Start {
         return this.#lock.enterMember();
       case 'upgrade':
       case 'migrate':
-        return this.#convert(step);
+        return this.#convert(step, found);
       case 'check':
         return this.#beginRun();
       case 'verify':
@@ -258,7 +258,7 @@ class Start {
     return this.#initialCluster;
   }
 
-  async #convert(step: 'upgrade' | 'migrate'): Promise<void> {
+  async #convert(step: 'upgrade' | 'migrate', { markers: { givenUp } }: DirectoryState): Promise<void> {
     const { config, platform, logger, clock } = this.#deps;
     const { files, databaseDir: dir } = this.#directory;
     const signal = this.#signal;
@@ -272,6 +272,7 @@ class Start {
     const { migrateEtcdData } = await import('../migrate/etcd-data.ts');
     await migrateEtcdData({
       ...shared,
+      givenUp,
       checkCluster: mixCheck(this.#deps, signal),
       pause: () => nextIteration(clock, signal),
     });

@@ -5,12 +5,13 @@ import { utf8Encode } from '#core/base/utf8.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { ConfChangeType, decodeConfChange, EntryType, type ConfState, type Entry } from '#core/gen/raftpb.ts';
 import type { Snapshot as SnapshotMark } from '#core/gen/walpb.ts';
-import { idText, type Cluster } from '#core/membership/cluster.ts';
+import { idText, REMOVED_MARK, type Cluster } from '#core/membership/cluster.ts';
 import { uint64Bytes } from '#core/membership/ids.ts';
 import { encodeMember, type Member } from '#core/membership/member.ts';
 import { WriteBatch, type Backend } from '#core/mvcc/backend.ts';
 import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import { BOOTSTRAP_TERM } from '#server/raft/bootstrap.ts';
 import { encodeConfState } from '#server/raft/conf-state.ts';
 import { membersAfter } from '#server/raft/forced-cluster.ts';
 import { DatabaseError } from '#adapters/storage/bbolt/database-reader.ts';
@@ -34,6 +35,8 @@ export interface AdoptDeps {
   readonly published: readonly Attributes[];
   /** The term of the applied entry, if the WAL records it. etcd 3.4 does not update the database's copy. */
   readonly term: number | undefined;
+  /** The members that the recovery which created this data has given up. */
+  readonly givenUp?: readonly bigint[] | undefined;
 }
 
 /**
@@ -51,6 +54,9 @@ export async function adoptRows(backend: Backend, deps: AdoptDeps): Promise<void
     if (deps.term !== undefined) batch.put('meta', utf8Encode(APPLIED.term), uint64Bytes(BigInt(deps.term)));
     dropFormerMembers(cluster, confState, batch, deps.logger);
     correctMembers(cluster, confState, batch, deps);
+    // Before the first election, no other member has a copy that would differ.
+    if (deps.term === BOOTSTRAP_TERM)
+      for (const id of deps.givenUp ?? []) batch.put('membersRemoved', utf8Encode(idText(id)), REMOVED_MARK);
   } finally {
     buffer.close();
   }

@@ -21,7 +21,7 @@ import { walMisfit } from '#adapters/storage/wal/errors.ts';
 import { walExists } from '#adapters/storage/wal/open.ts';
 import { listSegments, readWal, readWalInSteps, STEP_BYTES, type WalContents } from '#adapters/storage/wal/recovery.ts';
 import { appliedIndexOf, appliedTermOf } from './applied-index.ts';
-import { adoptRows } from './adopted-rows.ts';
+import { adoptRows, type AdoptDeps } from './adopted-rows.ts';
 import { copyAside, finishAside, freeName, isLeftEmpty, resumeAside, SNAP_FILE } from './etcd-aside.ts';
 import { installFormatGuard } from './format-guard.ts';
 import { publishedIn, readLegacyState, writesLegacyKey, type Attributes } from './legacy-state.ts';
@@ -48,6 +48,7 @@ export interface EtcdDataDeps {
   readonly pause: () => Promise<void>;
   /** Called before the conversion, and rejects to refuse it. */
   readonly checkCluster?: ((cluster: StoredCluster) => Promise<void>) | undefined;
+  readonly givenUp?: AdoptDeps['givenUp'];
 }
 
 /** If the data cannot be migrated, rejects with a one-line Error and leaves the directory unchanged. */
@@ -92,7 +93,7 @@ function isNeverUsed({ config: { walDir }, files, dir }: EtcdDataDeps): boolean 
 
 /** Creates the LMDB database under a temporary name. */
 async function importDatabase(deps: EtcdDataDeps): Promise<void> {
-  const { config, files, dir, openBackend, logger, monotonicMs, pause } = deps;
+  const { config, files, dir, openBackend, logger, monotonicMs, pause, givenUp } = deps;
   const { walDir, dataDir } = config;
   removeDatabaseFiles(files, dir, IMPORT_FILE);
   if (!walExists({ fs: files, dir: walDir })) {
@@ -118,7 +119,7 @@ async function importDatabase(deps: EtcdDataDeps): Promise<void> {
     const backend = openBackend(target);
     try {
       const changes = recent.changes.filter((entry) => entry.index <= index);
-      await adoptRows(backend, { config, logger, mark, legacy, changes, published: recent.published, term });
+      await adoptRows(backend, { config, logger, mark, legacy, changes, published: recent.published, term, givenUp });
     } finally {
       backend.close();
     }

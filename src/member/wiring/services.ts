@@ -122,7 +122,6 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
     authApi: new AuthApi({
       ...server,
       store: state.auth,
-      disk: server.disk,
       hasher: auth.hasher,
       tokens,
       randomToken: auth.newTokenPrefix,

@@ -87,6 +87,7 @@ export class PeerService implements PeerHandler {
   readonly #deps: PeerServiceDeps;
   readonly #hashes = new PeerHashes((revision) => hashKv(this.#deps.server, revision));
   #isReceiving = false;
+  #isReplaced = false;
 
   constructor(deps: PeerServiceDeps) {
     this.#deps = deps;
@@ -208,9 +209,16 @@ export class PeerService implements PeerHandler {
     if (!this.#deps.server.node.mayFollow(term)) throw new Error('the snapshot is of a former leader');
   }
 
-  removedFromCluster(): void {
+  removedFromCluster(isReplaced = false): void {
+    const { node, disk, logger } = this.#deps.server;
+    if (isReplaced && !this.#isReplaced) {
+      this.#isReplaced = true;
+      // The exit takes a moment, in which the old members must not elect a leader.
+      node.withdraw();
+      logger.error('`quorate recover` has replaced the cluster of this member: run `quorate join` on this machine');
+    }
     // An exit would destroy the open files, which may hold writes that a recovered cluster lacks.
-    if (!this.#deps.server.disk.isWalDeleted) this.#deps.onRemoved();
+    if (!disk.isWalDeleted) this.#deps.onRemoved();
   }
 
   members(): readonly Member[] {

@@ -114,8 +114,11 @@ export interface PeerHandler {
    * Resolves when the transport may acknowledge the snapshot. For `isImage`, see OutgoingSnapshot.
    */
   receiveSnapshot(message: Message, database: AsyncIterable<Uint8Array>, isImage?: boolean): Promise<void>;
-  /** A peer says that this member was removed from the cluster. May be called more than once. */
-  removedFromCluster(): void;
+  /**
+   * A peer says that this member was removed from the cluster. May be called more than once. `isReplaced`: the peer
+   * belongs to the cluster that a recovery has put in the place of this one.
+   */
+  removedFromCluster(isReplaced?: boolean): void;
 
   /** For GET /members: the membership at the applied index. */
   members(): readonly Member[];

@@ -11,6 +11,7 @@ import { messageOf } from '#core/base/thrown.ts';
 import type { Growth } from '#adapters/backup/branches.ts';
 import { REVISIONS_AHEAD } from '#member/restore/restore-backup.ts';
 import { hasData, treeBytes } from './files.ts';
+import { recordGivenUp } from './given-up.ts';
 import { clientUrlOf, peerUrlOf } from './machine.ts';
 import { requireNoQuorum, requireOtherCopy, type OpenCopy } from './own-member.ts';
 import { acceptsConnections, checkDiskSpace, checkPorts } from './preflight.ts';
@@ -86,6 +87,8 @@ export interface Recovered {
   readonly revision: number;
   /** The old cluster's other voters. */
   readonly gone: readonly string[];
+  /** Whether they dial this member's address, and so learn of the recovery. */
+  readonly isDialed: boolean;
 }
 
 const START = 'Start the member';
@@ -172,7 +175,8 @@ export async function recover(setup: Setup, request: RecoveryRequest): Promise<R
     (await whileStopped(setup, request, (listed) =>
       setup.withStaging((staging) => recoverAnew(setup, request, listed, staging)),
     ));
-  return { source, revision, gone: [...new Set(othersOf(setup, voters).map(labelOf))] };
+  const isDialed = voters.some(({ peerUrls }) => peerUrls.includes(peerUrlOf(setup.machine)));
+  return { source, revision, gone: [...new Set(othersOf(setup, voters).map(labelOf))], isDialed };
 }
 
 /** This machine's data directory, and then those that interrupted runs have set aside, as far as they exist. */
@@ -255,6 +259,9 @@ async function recoverAnew(
     const writers = await liveWriters(setup, request, chosen, record.voters);
     if (writers.length > 0) throw new Refusal(writers.join('; '));
     await requireGone(setup, record.voters, request.gone);
+    const tags = survey.candidates.flatMap(({ clusterTag }) => clusterTag ?? []);
+    const clusters = [...tags, ...(request.clusterIds ?? [])];
+    recordGivenUp(staging.dir, { voters: record.voters, clusters, earlier: ownDirectories(setup) });
   };
   const replaceData = async (): Promise<void> => {
     if (source !== resolve(dataDir)) await supersedeInstalled(setup);

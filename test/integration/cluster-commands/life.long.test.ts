@@ -65,26 +65,33 @@ test('init, join, replace, leave and recover lose no write', { timeout: 1_200_00
   expect(writer.revision).toBeGreaterThan(1_000_000_000);
   expect(readdirSync(q1.dir).filter((name) => name.startsWith('data.before-'))).toHaveLength(1);
 
-  // Two old members return together, and form the old cluster again.
+  // Two old members return together. They stop, and keep their data.
   await writer.stop();
+  const expectStopped = async (...machines: FolderMachine[]): Promise<void> => {
+    for (const machine of machines) machine.start();
+    await vi.waitFor(() => expect(machines.filter(({ isRunning }) => isRunning)).toEqual([]), SOON);
+    for (const { log, dir } of machines) {
+      expect(log).toContain('has replaced the cluster');
+      expect(log).not.toContain('ready to serve');
+      expect(readdirSync(join(dir, 'data/member'))).toContain('wal');
+    }
+  };
+  await expectStopped(q2, newQ3);
+
+  // While the new cluster is down, they form the old one again, until it returns.
+  await q1.kill();
   for (const machine of [q2, newQ3]) machine.start();
   await Promise.all([q2.ready(), newQ3.ready()]);
-  const tls = ['cacert=ca.crt', 'cert=client.crt', 'key=client.key'].map(
-    (each) => `--${each.replace('=', `=${q1.dir}/pki/`)}`,
-  );
-  const report = await q1.refused('doctor', `--endpoints=${q1.url},${q2.url},${newQ3.url}`, ...tls);
-  expect(report.match(/^FAILURE .*leads to another cluster/gm), report).toHaveLength(2);
+  await q1.restart();
+  await vi.waitFor(() => expect([q2.isRunning, newQ3.isRunning]).toEqual([false, false]), SOON);
   const again = await q1.invite(q2);
-  expect(await q2.refused('join', again)).toContain("this machine's member is part of a quorum");
-  await newQ3.kill();
-  await q2.kill();
-  // As after a reboot, it runs and waits for a quorum.
-  q2.start();
   await q2.interrupted('join', again);
   writer.start();
   expect((await q1.interrupted('leave')).out).toContain('Voters: q2.');
   expect(q1.isRunning).toBe(false);
   await writer.expectNoLoss();
+  // A member that has joined since knows them too.
+  await expectStopped(newQ3);
 
   // The last member loses its disk, and starts no empty cluster.
   await q2.kill();

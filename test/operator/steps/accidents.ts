@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { boot, loseDisk, mountAll, partition, powerOff, reinstall, unmount } from '../events.ts';
 import type { Machine } from '../machine.ts';
-import { leaderOf, observe } from '../observe.ts';
-import type { World } from '../world.ts';
+import { awaited, leaderOf, observe } from '../observe.ts';
+import { namesOf, type World } from '../world.ts';
 import { write } from '../writer.ts';
 import type { Steps } from './step.ts';
 
@@ -25,6 +25,20 @@ function oldMachines(world: World): Machine[] {
 
 function damage(world: World): string {
   return world.hasQuorum ? 'quorum kept' : 'quorum lost';
+}
+
+/** The members that a recovery has given up keep no quorum once they reach the new cluster. */
+async function checkGivenUpStop(world: World): Promise<void> {
+  const { cluster: old, names = [] } = world.main.givenUp ?? {};
+  if (old === undefined) return;
+  const dialed = world.quorum().filter((machine) => old.members.some((each) => each.machine === machine));
+  const mustStop = ({ name, isCutOff }: Machine): boolean =>
+    names.includes(name) && dialed.some((each) => each.isCutOff === isCutOff);
+  await awaited('quorum', 'the members of the replaced cluster stop', () => {
+    const running = world.quorum(old).filter(mustStop);
+    if (running.length > 0) throw new Error(`${namesOf(running)} still run`);
+  });
+  world.count('check', 'returns of given-up members');
 }
 
 export async function mend(world: World): Promise<string> {
@@ -103,6 +117,7 @@ export const ACCIDENTS: Steps = {
     async run(world) {
       const machines = world.chance(0.6) ? oldMachines(world) : [world.pick(oldMachines(world))];
       await boot(world, machines);
+      await checkGivenUpStop(world);
       return machines.length > 1 ? 'several' : 'one';
     },
   },

@@ -42,6 +42,8 @@ export interface MarkerValues {
   readonly superseded: Superseded | typeof ALL;
   /** What this data was restored from. */
   readonly origin: Origin;
+  /** The members that `recover` has given up, in the form of core/membership/given-up.ts. */
+  readonly givenUp: readonly bigint[];
 }
 
 export type MarkerName = keyof MarkerValues;
@@ -70,6 +72,11 @@ export const MARKERS: MarkerTable = {
     decode: decodeSuperseded,
   },
   origin: { file: 'origin', encode: (origin) => `${originText(origin)}\n`, decode: (text) => parseOrigin(text.trim()) },
+  givenUp: {
+    file: 'given-up',
+    encode: (ids) => ids.map((id) => `${id.toString(16)}\n`).join(''),
+    decode: (text) => Array.from(text.matchAll(/^[0-9a-f]{1,16}$/gm), ([id]) => BigInt(`0x${id}`)),
+  },
 };
 
 const ROLLED_BACK = /^rolled back in term (\d+)(?:, from entry (\d+) of term (\d+))?$/;

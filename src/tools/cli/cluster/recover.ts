@@ -132,15 +132,17 @@ async function planned(setup: Setup, request: RecoveryRequest): Promise<Outcome>
 }
 
 async function applied(setup: Setup, request: RecoveryRequest): Promise<Outcome> {
-  const { source, revision, gone } = await recover(setup, request);
+  const { source, revision, gone, isDialed } = await recover(setup, request);
   const endpoint = clientUrlOf(setup.machine);
   const serves = setup.context.host.isManaged ? 'serves' : 'will serve';
-  const stayOff = `Keep the members ${gone.join(', ')} off until \`join\` has set their data aside: they could form the old cluster again.`;
+  const fate = isDialed
+    ? `The members ${gone.join(', ')} stop when they reach this one, and keep their data.`
+    : `Keep the members ${gone.join(', ')} off until \`join\` has run on one of them: they do not know this address, and could form the old cluster again.`;
   const isNode = setup.context.host.layout.pod !== undefined;
   return withControlPlane(setup.context, {
     lines: [
       `Recovered all writes up to revision ${revision} from ${source}. ${setup.machine.name} ${serves} at ${endpoint}.`,
-      ...(gone.length === 0 ? [] : [stayOff]),
+      ...(gone.length === 0 ? [] : [fate]),
       isNode
         ? 'Next: `quorate join` on each other node.'
         : 'Next: a new `quorate invite` here, and `quorate join` on each other machine.',

@@ -39,7 +39,13 @@ const PEER_URL = 'https://localhost:2380';
 const work = mkdtempSync(join(tmpdir(), 'quorate-recover-'));
 const newPath = (): string => join(mkdtempSync(join(work, 'each-')), 'data');
 const offline = (dataDir: string) => ({ dataDir, walDir: '', workDir: newPath(), committedOnly: false });
-const listed = (name: string): ListedMember => ({ id: name, name, peerUrls: [], clientUrls: [], isLearner: false });
+const listed = (name: string): ListedMember => ({
+  id: name.slice(1),
+  name,
+  peerUrls: [],
+  clientUrls: [],
+  isLearner: false,
+});
 afterEach(() => void vi.restoreAllMocks());
 afterAll(() => rmSync(work, { recursive: true }));
 
