@@ -56,7 +56,9 @@ describe.skipIf(lacks(KIND, ETCD))(
       await expectHealthy(machines);
       expect(await machine.runningImage()).toBe(imageName(quorate));
       expect(await memberIds()).toBe(before);
-      await cp1.sh(`test -d /var/lib/etcd/etcd-original; kubectl create configmap written-after-${machine.name}`);
+      await cp1.sh(
+        `test -d /var/lib/etcd/member/etcd-original; kubectl create configmap written-after-${machine.name}`,
+      );
     });
 
     test('the migrated cluster has every object, and its version rises to 3.7', async () => {

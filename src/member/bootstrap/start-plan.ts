@@ -21,6 +21,7 @@ import { isReadFailure } from '#core/base/read-failure.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
 import { WalError } from '#adapters/storage/wal/errors.ts';
+import { missingWal } from '../migrate/missing-wal.ts';
 import type { DirectoryState } from './directory/data-directory.ts';
 import { divergedMessage } from './history-conflict.ts';
 import { lostDatabase } from './lost-database.ts';
@@ -185,7 +186,7 @@ function planFiles(state: StartState, config: StartConfig): StartStep {
   if (markers.diverged !== undefined) return refuse(divergedMessage(config, markers.diverged));
   if (!state.hasDatabaseDir) return { kind: 'create' };
   if (state.needsUpgrade) return { kind: 'upgrade' };
-  // A database of etcd beside quorate's is not migrated, because the WAL holds its writes.
+  // A database of etcd beside quorate's is not migrated: the WAL holds its writes, or `open-database` refuses it.
   if (state.isMigrating || (database === undefined && etcdDatabase !== 'none')) return { kind: 'migrate' };
   const hasSource = config.hasBackup || (markers.peers?.members.length ?? 0) > 1;
   const isDue =
@@ -219,7 +220,7 @@ function planDatabase(state: StartState, config: StartConfig): StartStep | undef
 
 function planLog(state: StartState, config: StartConfig): StartStep {
   const { snapshot, appliedIndex, markers } = state;
-  const { dataDir, walDir, forceNewCluster } = config;
+  const { dataDir, forceNewCluster } = config;
   const lacksState = isReplacingDatabase(state) && appliedIndex === 0 && snapshot === undefined;
   const awaitsLeader = markers.repairs?.rejoining?.step !== undefined;
   const forces = forceNewCluster && markers.forced === undefined;
@@ -227,7 +228,7 @@ function planLog(state: StartState, config: StartConfig): StartStep {
   if (lacksState) return { kind: 'await-state' };
   if (snapshot !== undefined) return { kind: 'await-snapshot' };
   if (state.hasWal) return { kind: forces ? 'force' : 'reopen' };
-  if (appliedIndex !== 0) return refuse(`the database in ${dataDir} is there, but its WAL in ${walDir} is not`);
+  if (appliedIndex !== 0) return refuse(missingWal(config));
   if (config.initialClusterState === 'existing') return { kind: 'join' };
   // Leftover files may have passed for data until now.
   return { kind: config.checksBackup && !state.done.includes('check-backup') ? 'check-backup' : 'bootstrap' };

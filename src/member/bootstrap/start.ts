@@ -27,8 +27,9 @@ import { CLUSTER_VERSION_MAX } from '#adapters/config/version.ts';
 import { removeDatabaseFiles } from '#adapters/storage/atomic-files.ts';
 import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
 import type { WalOptions } from '#adapters/storage/wal/wal-options.ts';
-import { keepEtcdOut } from '../migrate/etcd-aside.ts';
+import { keepEtcdOut, moveEarlierOriginals } from '../migrate/etcd-aside.ts';
 import { checkIdentity } from '../migrate/foreign-data.ts';
+import { whyForeign } from '../migrate/foreign-database.ts';
 import { installFormatGuard } from '../migrate/format-guard.ts';
 import type { ImportDatabase } from '../migrate/import-database.ts';
 import { upgradeDirectory } from '../migrate/upgrade.ts';
@@ -363,7 +364,8 @@ class Start {
     const backend = this.#open.scope.own(platform.openBackend(path, config.unsafeNoFsync));
     const buffer = this.#open.scope.own(new WriteBuffer(backend));
     const database = { backend, buffer, applied: readApplied(buffer), ...readStateMachines(buffer, config) };
-    const problem = tooOldFor(database.cluster.version, CLUSTER_VERSION_MAX);
+    const problem =
+      whyForeign(this.#directory, database.applied.index) ?? tooOldFor(database.cluster.version, CLUSTER_VERSION_MAX);
     if (problem !== undefined) throw new Error(problem);
     removeLeftovers(files, databaseDir);
     this.#open.database = database;
@@ -393,6 +395,7 @@ class Start {
     }
     this.#skipped.accept(logger);
     noteForced(logDeps);
+    moveEarlierOriginals({ config, files: directory.files, logger }, found.markers.automaticRestore?.importCopy);
     const verifier = this.#fileVerifier();
     await defragAtStart(database.backend, config.startDefragMegabytes, logger, verifier && copyCheck(verifier), signal);
     const markers = directory.readMarkers(this.#skipped.names);

@@ -2,12 +2,15 @@
  * Preserves etcd's original files when quorate migrates a data directory. They are kept in a subdirectory on which etcd
  * can start, and the guard replaces etcd's database. The replacement is atomic, so one of the two always exists.
  *
- * The marker file contains the name of the subdirectory. It exists from before the first copy until everything is done,
+ * That subdirectory is in `member`: restore scripts remove only `member`, and then need an empty data directory.
+ *
+ * The marker file contains the subdirectory's path within the data directory. It exists from before the first copy until everything is done,
  * so that the next start resumes an interrupted attempt.
  */
 import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { runToEnd, type Work } from '#core/ports/job.ts';
+import { messageOf } from '#core/base/thrown.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { FileSystem } from '#core/ports/file-system.ts';
@@ -18,7 +21,9 @@ import { listSegments } from '#adapters/storage/wal/recovery.ts';
 import { copySparseInSteps, linkOrCopy, readFileBytes, writeFileAtomic } from '#adapters/storage/atomic-files.ts';
 import { ETCD_DATABASE_FILE, MIGRATION_MARKER } from '#adapters/storage/database-files.ts';
 
-const ASIDE = 'etcd-original';
+const ASIDE = 'member/etcd-original';
+/** Releases up to 0.7.0 put it beside `member`. */
+const EARLIER_ASIDE = /^etcd-original(-\d+)?$/;
 const DIR_MODE = 0o700;
 /** The snapshot files that etcd keeps next to its database for the WAL's snapshot records. */
 export const SNAP_FILE = /\.snap(\.db|\.broken)?$/;
@@ -31,7 +36,7 @@ export interface AsideDeps {
   readonly logger: Logger;
 }
 
-/** Installs the guard in a quorate data directory. Must be called before anything is written to the WAL. */
+/** Installs the guard in a quorate data directory. Call it after whyForeign, and before anything is written to the WAL. */
 export function keepEtcdOut(deps: AsideDeps): void {
   const { files, dir, logger } = deps;
   const path = join(dir, ETCD_DATABASE_FILE);
@@ -62,7 +67,7 @@ export function* copyAside(deps: AsideDeps): Work<void> {
     for (const name of files.list(dir)) {
       if (name === ETCD_DATABASE_FILE || SNAP_FILE.test(name)) linkOrCopy(files, join(dir, name), join(snap, name));
     }
-    for (const changed of [wal, snap, member, aside, config.dataDir]) files.syncDir(changed);
+    for (const changed of [wal, snap, member, aside, dirname(aside)]) files.syncDir(changed);
   } catch (error) {
     removeAside(deps);
     throw error;
@@ -129,11 +134,31 @@ function asideDirs({ config, files, dir }: AsideDeps): { aside: string; member: 
   return { aside, member, wal: join(member, 'wal'), snap: join(member, 'snap') };
 }
 
-/** Returns an unused name for the subdirectory. */
-export function freeName({ config, files }: Pick<AsideDeps, 'config' | 'files'>): string {
+/**
+ * Moves what earlier releases have preserved into `member`. `reserved` is a name that removeOriginal may delete. A
+ * directory that cannot be moved stays, because the member does not need it.
+ */
+export function moveEarlierOriginals(deps: Omit<AsideDeps, 'dir'>, reserved: string | undefined): void {
+  const { config, files, logger } = deps;
+  try {
+    for (const name of files.list(config.dataDir).filter((each) => EARLIER_ASIDE.test(each))) {
+      const from = join(config.dataDir, name);
+      if (name === reserved || !files.exists(join(from, 'member/snap', ETCD_DATABASE_FILE))) continue;
+      const path = join(config.dataDir, freeName(deps, reserved));
+      files.rename(from, path);
+      for (const changed of [dirname(path), config.dataDir]) files.syncDir(changed);
+      logger.info("moved etcd's original files", { from, path });
+    }
+  } catch (error) {
+    logger.warn("cannot move etcd's original files into the member directory", { error: messageOf(error) });
+  }
+}
+
+/** Returns an unused path for the subdirectory, within the data directory. */
+export function freeName({ config, files }: Pick<AsideDeps, 'config' | 'files'>, reserved?: string): string {
   for (let number = 1; ; number++) {
     const name = number === 1 ? ASIDE : `${ASIDE}-${number}`;
-    if (!files.exists(join(config.dataDir, name))) return name;
+    if (name !== reserved && !files.exists(join(config.dataDir, name))) return name;
   }
 }
 

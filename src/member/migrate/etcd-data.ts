@@ -16,6 +16,7 @@ import type { Backend } from '#core/mvcc/backend.ts';
 import type { FileSystem } from '#core/ports/file-system.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { DatabaseError, DatabaseReader } from '#adapters/storage/bbolt/database-reader.ts';
+import { withFileKind } from '#adapters/storage/file-kind.ts';
 import { EntryCursor } from '#adapters/storage/wal/entry-cursor.ts';
 import { walMisfit } from '#adapters/storage/wal/errors.ts';
 import { walExists } from '#adapters/storage/wal/open.ts';
@@ -23,8 +24,10 @@ import { listSegments, readWal, readWalInSteps, STEP_BYTES, type WalContents } f
 import { appliedIndexOf, appliedTermOf } from './applied-index.ts';
 import { adoptRows, type AdoptDeps } from './adopted-rows.ts';
 import { copyAside, finishAside, freeName, isLeftEmpty, resumeAside, SNAP_FILE } from './etcd-aside.ts';
+import { RESTORE_ADVICE } from './foreign-database.ts';
 import { installFormatGuard } from './format-guard.ts';
 import { publishedIn, readLegacyState, writesLegacyKey, type Attributes } from './legacy-state.ts';
+import { missingWal } from './missing-wal.ts';
 import { progressLog } from './progress-log.ts';
 import { requestIn, rowsOf, storedCluster, type StoredCluster } from './stored-cluster.ts';
 import type { ImportDatabase } from './import-database.ts';
@@ -97,7 +100,7 @@ async function importDatabase(deps: EtcdDataDeps): Promise<void> {
   const { walDir, dataDir } = config;
   removeDatabaseFiles(files, dir, IMPORT_FILE);
   if (!walExists({ fs: files, dir: walDir })) {
-    throw new Error(`the database in ${dataDir} is there, but its WAL in ${walDir} is not`);
+    throw new Error(missingWal(config, `${RESTORE_ADVICE}, and give that command the member's --wal-dir`));
   }
   const log = await runWithPauses(scanWal(files, walDir), 1, pause);
   const path = databasePath(deps, log.marks.at(-1)?.index ?? 0);
@@ -184,11 +187,11 @@ function databasePath({ files, dir }: EtcdDataDeps, markIndex: number): string {
     const received = join(dir, `${markIndex.toString(16).padStart(16, '0')}.snap.db`);
     if (files.exists(received)) return received;
     throw new Error(
-      `the database ${path} is at index ${index}, the log goes on from ${markIndex}: ${received} is missing`,
+      `the database ${path} is at index ${index}, the log goes on from ${markIndex}: ${received} is missing. ${RESTORE_ADVICE}`,
     );
   } catch (error) {
     if (!(error instanceof DatabaseError)) throw error;
-    throw new Error(`the database ${path} is damaged: ${error.message}`, { cause: error });
+    throw new Error(`the database ${path} is damaged: ${withFileKind(error.message, files, path)}`, { cause: error });
   } finally {
     file.close();
   }
@@ -210,7 +213,7 @@ function* readTail(
   const aheadOfWal = (finding: string): Error =>
     new Error(
       `the database in ${dataDir} has applied entry ${index}, but the WAL in ${walDir} ${finding}, as after a crash of etcd: ` +
-        'start etcd on this directory, wait until it is healthy, stop it with SIGTERM, and start quorate again',
+        `start etcd on this directory, wait until it is healthy, stop it with SIGTERM, and start quorate again. ${RESTORE_ADVICE}`,
     );
   if (log.lastIndex < index) throw aheadOfWal(`ends at index ${log.lastIndex}`);
   const window = { through: index, bytesMax: KEPT_BYTES_MAX };

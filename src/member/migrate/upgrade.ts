@@ -30,6 +30,7 @@ import { format1BytesInUse } from './format-1-file.ts';
 import { hasFormatGuard, installFormatGuard } from './format-guard.ts';
 import type { ImportDatabase } from './import-database.ts';
 import { findOwnDatabase } from './own-database.ts';
+import { missingWal } from './missing-wal.ts';
 import { progressLog } from './progress-log.ts';
 import {
   BUILT_SNAPSHOT_FILE,
@@ -140,7 +141,7 @@ function checkWal({ config: { dataDir, walDir }, files }: UpgradeDeps, buffer: W
     const { nodeID: memberId, clusterID: clusterId } = metadata;
     checkIdentity(buffer, { memberId, clusterId }, dataDir, walDir);
   } else if (readApplied(buffer).index > 0) {
-    throw new Error(`the database in ${dataDir} is there, but its WAL in ${walDir} is not`);
+    throw new Error(missingWal({ dataDir, walDir }));
   }
 }
 

@@ -5,6 +5,7 @@ import { messageOf } from '#core/base/thrown.ts';
 import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
 import { beginsAtFirstEntry } from '../bootstrap/lost-database.ts';
 import { planStart, type StartConfig, type StartState, type StartStep } from '../bootstrap/start-plan.ts';
+import { whyForeign } from '../migrate/foreign-database.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { lockIdle } from './idle-directory.ts';
 import { appliedIndexOf } from './verify-directory.ts';
@@ -57,7 +58,10 @@ function forecast(directory: DataDirectory): NextStart {
     else if (step.kind === 'read-wal') state = { ...state, walBeginsAtFirstEntry: beginsAtFirstEntry(files, walDir) };
     else if (step.kind === 'discard-snapshot') state = { ...state, snapshot: undefined };
     else if (step.kind === 'open-database') {
-      state = { ...state, appliedIndex: database === undefined ? 0 : appliedIndexOf(join(databaseDir, database)) };
+      const appliedIndex = database === undefined ? 0 : appliedIndexOf(join(databaseDir, database));
+      const detail = whyForeign(directory, appliedIndex);
+      if (detail !== undefined) return { step: 'refuse', detail };
+      state = { ...state, appliedIndex };
     } else {
       const rejoining = markers.rejoining && 'the member has not caught up since it started without its log';
       return { step: step.kind, detail: state.markers.repairs?.pending?.fault ?? rejoining };

@@ -1,10 +1,12 @@
 /** Reads a snapshot file, or the database file of a stopped etcd member. */
 import { createHash } from 'node:crypto';
+import { statSync } from 'node:fs';
 import { getUint64BE } from '#core/base/bytes.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import type { File } from '#core/ports/file-system.ts';
 import { DatabaseError, DatabaseReader } from '#adapters/storage/bbolt/database-reader.ts';
 import { isGuard } from '#adapters/storage/bbolt/guard.ts';
+import { withFileKind } from '#adapters/storage/file-kind.ts';
 import { checkRevisionLimit } from '#core/mvcc/revision.ts';
 
 const SHA256_BYTES = 32;
@@ -30,7 +32,9 @@ export async function withDatabase<T>(
         { cause: error },
       );
     }
-    throw new Error(`${path}: invalid database: ${error.message}`, { cause: error });
+    throw new Error(`${path}: invalid database: ${withFileKind(error.message, new NodeFileSystem(), path)}`, {
+      cause: error,
+    });
   } finally {
     file.close();
   }
@@ -38,6 +42,8 @@ export async function withDatabase<T>(
 
 function openFile(path: string): File {
   try {
+    if (statSync(path).isDirectory())
+      throw new Error(`${path} is a directory: export a data directory with quorate snapshot save --data-dir DIR FILE`);
     return new NodeFileSystem().open(path, 'read');
   } catch (error) {
     if (!(error instanceof Error && 'code' in error)) throw error;
@@ -49,6 +55,17 @@ function openFile(path: string): File {
 
 export function hasHash(file: File): boolean {
   return file.size() % SECTOR_BYTES === SHA256_BYTES;
+}
+
+/**
+ * Resolves to false for a database without a checksum, as in a data directory. Throws if the checksum is wrong, or if
+ * the file has another length than either kind.
+ */
+export async function checkAnyHash(path: string, file: File, onProgress: (share: number) => void): Promise<boolean> {
+  if (file.size() % SECTOR_BYTES === 0) return false;
+  if (!hasHash(file)) throw new Error(`${path}: the checksum at its end is cut short, or other bytes were appended`);
+  await checkHash(path, file, onProgress);
+  return true;
 }
 
 /** Throws where the checksum at the end is missing or wrong. */

@@ -98,8 +98,8 @@ test.each(['import.mdb.tmp', 'import.mdb', 'import.v2.aside', FORMAT_1_FILE, DAT
       client.close();
       await quorate.stop();
     }
-    expect(readFileSync(join(dataDir, 'etcd-original/member/snap/db')).equals(originalDatabase())).toBe(true);
-    expect(readdirSync(join(dataDir, 'etcd-original/member/wal')).length).toBe(1);
+    expect(readFileSync(join(dataDir, 'member/etcd-original/member/snap/db')).equals(originalDatabase())).toBe(true);
+    expect(readdirSync(join(dataDir, 'member/etcd-original/member/wal')).length).toBe(1);
     expect(readdirSync(snap).filter((left) => !left.startsWith(DATABASE_FILE))).toEqual(['db', FORMAT_1_FILE]);
     expect(readFileSync(join(snap, 'db')).equals(guardBytes())).toBe(true);
   },

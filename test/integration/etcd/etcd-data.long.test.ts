@@ -84,7 +84,7 @@ describe.skipIf(lacks(ETCD))('quorate migrates an etcd data directory', () => {
       // etcd refuses to start on the migrated directory.
       await expect(startEtcd({ dataDir })).rejects.toThrow('version mismatch');
       // The preserved original is unchanged, and etcd starts on it.
-      const again = await startEtcd({ dataDir: join(dataDir, 'etcd-original') });
+      const again = await startEtcd({ dataDir: join(dataDir, 'member/etcd-original') });
       expect(await withClient(again, readEverything)).toEqual(before);
       await again.stop();
     },

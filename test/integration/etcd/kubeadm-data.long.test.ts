@@ -125,7 +125,7 @@ describe.skipIf(lacks(ETCD))('the etcd member of a kubeadm control plane', () =>
       for (const probe of ['/livez', '/readyz']) expect((await fetch(metricsUrl + probe)).status).toBe(200);
       await quorate.stop();
 
-      const again = await startEtcd({ ...options, flags, dataDir: join(dataDir, 'etcd-original') });
+      const again = await startEtcd({ ...options, flags, dataDir: join(dataDir, 'member/etcd-original') });
       expect(await asApiServer(again, everything)).toEqual(before);
       await again.stop();
     },

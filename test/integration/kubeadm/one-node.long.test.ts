@@ -76,7 +76,7 @@ describe.skipIf(lacks(ETCD, LINUX))('a kubeadm cluster of one node', { timeout: 
     cp1.kubelet.onStart = () => void cp1.images.set(OTHER_IMAGE, failing);
     const failed = await cp1.interrupted(1, 'adopt', '--image', OTHER_IMAGE, ...APPLY);
     expect(failed).toMatch(/exits at each start.*cp1 is back on etcd/);
-    expect(existsSync(cp1.path('var/lib/etcd/etcd-original'))).toBe(true);
+    expect(existsSync(cp1.path('var/lib/etcd/member/etcd-original'))).toBe(true);
     expect(cp1.manifest).toBe(original);
     await writer.expectNoLoss();
   });

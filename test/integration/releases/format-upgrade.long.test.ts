@@ -211,7 +211,7 @@ describe.each(RELEASES)('the storage format upgrade from release %s', (release) 
       const etcds = readFileSync(join(snapOf(dataDir), 'db'));
       expect(await put(dataDir, 'c', 'SIGKILL')).toEqual(['a', 'b', 'c']);
       expectOnlyFormat2(dataDir);
-      expect(readFileSync(join(dataDir, 'etcd-original/member/snap/db')).equals(etcds)).toBe(true);
+      expect(readFileSync(join(dataDir, 'member/etcd-original/member/snap/db')).equals(etcds)).toBe(true);
     },
   );
 

@@ -102,7 +102,7 @@ function decodeRejoining(text: string): RejoiningMark {
 function decodeAutomaticRestore(text: string): MarkerValues['automaticRestore'] {
   const name = jsonField(text, 'importCopy');
   // The first start deletes this directory, so no other name is accepted.
-  return { importCopy: typeof name === 'string' && /^etcd-original(-\d+)?$/.test(name) ? name : undefined };
+  return { importCopy: typeof name === 'string' && /^(member\/)?etcd-original(-\d+)?$/.test(name) ? name : undefined };
 }
 
 /** A malformed record supersedes nothing, which can only cause a refusal. */

@@ -54,9 +54,9 @@ export function dataCommands(
     ),
     make(
       'status <filename>',
-      "show a snapshot file's hash, revision and size",
+      'verify a snapshot file, and show its hash, revision and size',
       { 'write-out': WRITE_OUT_OPTION },
-      status,
+      (args) => status(args, output),
     ),
     make(
       'restore <filename>',
@@ -206,9 +206,10 @@ async function saveOffline(args: Args, access: () => Promise<DirectoryAccess>, o
   return `Snapshot saved at ${file}`;
 }
 
-async function status(args: Args): Promise<string> {
+async function status(args: Args, output: Output): Promise<string> {
   const { snapshotStatus, statusFacts } = await import('./snapshot-status.ts');
-  return show(args, () => snapshotStatus(text(args, 'filename')).then(statusFacts));
+  const warn = (line: string): void => output.error(`Warning: ${line}`);
+  return show(args, () => snapshotStatus(text(args, 'filename'), warn).then(statusFacts));
 }
 
 async function hashKv(args: Args, output: Output): Promise<string> {

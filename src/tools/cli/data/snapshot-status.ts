@@ -3,8 +3,9 @@ import { crc32c } from '#core/base/crc32c.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { humanSize } from '#core/base/human-size.ts';
 import { startProgress } from '#adapters/platform/progress.ts';
+import type { DatabaseReader } from '#adapters/storage/bbolt/database-reader.ts';
 import type { Fact } from '../write-out.ts';
-import { mainRevision, withDatabase } from '#member/restore/snapshot-file.ts';
+import { checkAnyHash, mainRevision, withDatabase } from '#member/restore/snapshot-file.ts';
 
 export interface SnapshotStatus {
   /** CRC-32C over all buckets in order: their names, and then each row's key and value. */
@@ -16,23 +17,35 @@ export interface SnapshotStatus {
   readonly totalSize: number;
 }
 
-export function snapshotStatus(path: string): Promise<SnapshotStatus> {
-  return withDatabase(path, async (reader) => {
+/** Rejects if the file's checksum is wrong. `warn` is called if it has none. */
+export function snapshotStatus(path: string, warn: (text: string) => void = () => {}): Promise<SnapshotStatus> {
+  return withDatabase(path, async (reader, file) => {
     const progress = await startProgress('Reading');
-    let hash = 0;
-    let revision = 0;
-    let totalKey = 0;
-    for (const [name, bucket] of reader.buckets()) {
-      hash = crc32c(hash, utf8Encode(name));
-      for (const { key, value } of reader.rows(bucket)) {
-        hash = crc32c(crc32c(hash, key), value);
-        if (name === 'key') revision = mainRevision(key);
-        if (++totalKey % 10_000 === 0) progress.update(reader.pagesRead / reader.pages);
-      }
+    try {
+      const isVerified = await checkAnyHash(path, file, (share) => progress.update(share / 2));
+      const status = statusOf(reader, (share) => progress.update((1 + share) / 2));
+      if (!isVerified)
+        warn(`${path} has no checksum, so its values are not verified, and a restore needs --skip-hash-check`);
+      return status;
+    } finally {
+      progress.stop();
     }
-    progress.stop();
-    return { hash, revision, totalKey, totalSize: reader.sizeBytes };
   });
+}
+
+function statusOf(reader: DatabaseReader, onProgress: (share: number) => void): SnapshotStatus {
+  let hash = 0;
+  let revision = 0;
+  let totalKey = 0;
+  for (const [name, bucket] of reader.buckets()) {
+    hash = crc32c(hash, utf8Encode(name));
+    for (const { key, value } of reader.rows(bucket)) {
+      hash = crc32c(crc32c(hash, key), value);
+      if (name === 'key') revision = mainRevision(key);
+      if (++totalKey % 10_000 === 0) onProgress(reader.pagesRead / reader.pages);
+    }
+  }
+  return { hash, revision, totalKey, totalSize: reader.sizeBytes };
 }
 
 export function statusFacts({ hash, revision, totalKey, totalSize }: SnapshotStatus): Fact[] {

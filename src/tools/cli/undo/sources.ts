@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import type { Generation } from '#adapters/backup/catalog.ts';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
 import { safeText } from '#core/base/key-text.ts';
-import { checkHash, hasHash, withDatabase } from '#member/restore/snapshot-file.ts';
+import { checkAnyHash, withDatabase } from '#member/restore/snapshot-file.ts';
 import type { DirectoryAccess } from '#core/ports/directory-access.ts';
 import { keyOptions, keysOf, withBackupAt } from '../data/backup-commands.ts';
 import { milliseconds, text, warnOfNoEffect, type Args } from '../data/command-parts.ts';
@@ -58,7 +58,7 @@ export async function withSnapshot<T>(
   body: (snapshot: StoreHistory, source: string) => Promise<T>,
 ): Promise<T> {
   await withDatabase(path, async (_, file) => {
-    if (hasHash(file)) await checkHash(path, file, () => {});
+    await checkAnyHash(path, file, () => {});
   });
   return withSnapshotStore(path, 'Reading', (store) => body(new StoreHistory(store), `snapshot ${safeText(path)}`));
 }

@@ -301,7 +301,7 @@ async function execute(member: NodeMember, plan: Plan, { isApplied }: SwitchRequ
 }
 
 function etcdFilesIn(dataDir: string): string[] {
-  return globSync('etcd-original*', { cwd: dataDir }).map((name) => join(dataDir, name));
+  return globSync('{,member/}etcd-original*', { cwd: dataDir }).map((name) => join(dataDir, name));
 }
 
 /** Resolves to `Switched.hold`. */

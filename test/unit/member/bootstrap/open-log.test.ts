@@ -312,7 +312,9 @@ describe('reopening a data directory', () => {
   test('refuses a database without a WAL, and a WAL whose beginning is missing, with a one-line error', async () => {
     const alone = new DataDirectory();
     await alone.writeDatabase(3, 1, confStateOf(1n));
-    expect(await failure(alone.open())).toBe('the database in /data is there, but its WAL in /data/member/wal is not');
+    expect(await failure(alone.open())).toContain(
+      'the database in /data is there, but its WAL in /data/member/wal is not',
+    );
 
     const gone = new DataDirectory();
     await gone.writeLog({ term: 1, vote: 1n, commit: 3 }, [1, 1, 1]);

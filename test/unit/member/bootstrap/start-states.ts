@@ -9,7 +9,7 @@ import { NO_PEERS } from '#server/peers/no-peers.ts';
 import type { PeerNetwork } from '#server/peers/peer-transport.ts';
 import { commitIncoming, storeIncoming } from '#member/snapshot/incoming-snapshot.ts';
 import { writeFileAtomic } from '#adapters/storage/atomic-files.ts';
-import { DATABASE_FILE, FORMAT_1_FILE } from '#adapters/storage/database-files.ts';
+import { DATABASE_FILE, FORMAT_1_FILE, TO_ETCD_MARKER } from '#adapters/storage/database-files.ts';
 import {
   confStateOf,
   DATA_DIR,
@@ -78,8 +78,12 @@ const databaseAt =
 const database = databaseAt(3);
 const damagedDatabase: Part = ({ files }) => writeFileAtomic(files, DATABASE, Uint8Array.of(DAMAGED));
 const format1: Part = ({ files }) => files.rename(DATABASE, `${DATABASE_DIR}/${FORMAT_1_FILE}`);
-const etcdDatabase: Part = ({ files }) =>
-  writeFileAtomic(files, `${DATABASE_DIR}/db`, leaderSnapshot({ index: 3, term: 1, confState }).database);
+const etcdDatabaseAt =
+  (index: number, term: number): Part =>
+  ({ files }) =>
+    writeFileAtomic(files, `${DATABASE_DIR}/db`, leaderSnapshot({ index, term, confState }).database);
+const etcdDatabase = etcdDatabaseAt(3, 1);
+const converted: Part = ({ files }) => writeFileAtomic(files, `${DATABASE_DIR}/${TO_ETCD_MARKER}`, new Uint8Array());
 const snapshot: Part = async ({ files }) => {
   const sent = leaderSnapshot({ index: 10, term: 2, confState });
   await storeIncoming(files, DATABASE_DIR, sent.metadata, inPieces(sent.database, 1 << 16));
@@ -173,7 +177,13 @@ export const START_STATES: Readonly<Record<string, StartCase>> = {
   diverged: { parts: [wal, database, marked({ diverged: 'x' })], flags: FORCE, steps: '', refusal: /conflicts with/ },
   'format 1, rejoining': { parts: [wal, database, format1, rejoining], steps: 'upgrade check open-database reopen' },
   "etcd's": { parts: [wal, etcdDatabase], steps: 'migrate check open-database reopen' },
-  'both databases': { parts: [wal, database, etcdDatabase], steps: 'check open-database reopen' },
+  'both databases': { parts: [wal, database, etcdDatabaseAt(5, 2)], steps: 'check open-database reopen' },
+  'an interrupted to-etcd': { parts: [wal, database, etcdDatabase, converted], steps: 'check open-database reopen' },
+  'a copied database': {
+    parts: [wal, database, etcdDatabase],
+    steps: 'check open-database',
+    refusal: /snapshot restore/,
+  },
   'a stored snapshot': { parts: [wal, database, snapshot, rejoining], steps: 'check open-database await-snapshot' },
   'an installed snapshot': {
     parts: [wal, compacted, databaseAt(10), snapshot],

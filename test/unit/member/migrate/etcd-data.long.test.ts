@@ -36,7 +36,7 @@ import { DATABASE_FILE, FORMAT_1_FILE } from '#adapters/storage/database-files.t
 
 const DATABASE = `${DATABASE_DIR}/db`;
 const SNAP = `${DATABASE_DIR}/0000000000000001-0000000000000003.snap`;
-const ASIDE = `${DATA_DIR}/etcd-original`;
+const ASIDE = `${DATA_DIR}/member/etcd-original`;
 const ROWS = 300;
 
 interface DatabaseShape {

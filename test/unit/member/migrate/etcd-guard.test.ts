@@ -11,20 +11,32 @@ import {
   WAL_DIR,
   closeState,
   confStateOf,
+  uint64,
 } from '../bootstrap/data-directory.ts';
 import { DATABASE_FILE, FORMAT_1_FILE } from '#adapters/storage/database-files.ts';
 
 const GUARD = `${DATABASE_DIR}/db`;
 
 /** The database that etcd 3.5 creates before it opens the WAL, with or without buckets. */
-function etcdDatabase(buckets: readonly string[], row?: string): Uint8Array {
+function etcdDatabase(buckets: readonly string[]): Uint8Array {
   const files = new MemoryFileSystem();
   const writer = new DatabaseWriter(files.open('/db', 'create'));
   for (const name of buckets) {
     writer.beginBucket(name);
-    if (row !== undefined) writer.add(utf8Encode(row), utf8Encode('x'));
     writer.endBucket();
   }
+  writer.finish();
+  return files.bytesOf('/db');
+}
+
+/** A database of etcd that has applied this entry. */
+function appliedUpTo(index: number, term: number): Uint8Array {
+  const files = new MemoryFileSystem();
+  const writer = new DatabaseWriter(files.open('/db', 'create'));
+  writer.beginBucket('meta');
+  writer.add(utf8Encode('consistent_index'), uint64(index));
+  writer.add(utf8Encode('term'), uint64(term));
+  writer.endBucket();
   writer.finish();
   return files.bytesOf('/db');
 }
@@ -32,7 +44,7 @@ function etcdDatabase(buckets: readonly string[], row?: string): Uint8Array {
 /** A directory of the first release, which wrote no guard. */
 async function ofFirstRelease(beside?: Uint8Array, seed = 1): Promise<DataDirectory> {
   const directory = new DataDirectory(seed);
-  await directory.writeLog({ term: 1, vote: 1n, commit: 3 }, [1, 1, 1]);
+  await directory.writeLog({ term: 2, vote: 1n, commit: 3 }, [1, 1, 2]);
   await directory.writeDatabase(2, 1, confStateOf(1n));
   if (beside === undefined) return directory;
   const file = directory.files.open(GUARD, 'create');
@@ -78,8 +90,23 @@ describe('the guard file is durable before the WAL changes, after a power loss a
   });
 });
 
-test("a non-empty etcd database beside quorate's is set aside and quorate's is used, after a power loss at any step", async () => {
-  const theirs = etcdDatabase(['key', 'meta'], 'row');
+test.for([
+  ['a restored database', appliedUpTo(1, 1)],
+  ['a snapshot at the same index', appliedUpTo(2, 1)],
+  ['a snapshot of another term', appliedUpTo(3, 5)],
+  ['a snapshot beyond the log', appliedUpTo(40, 2)],
+  ['a file that is no database', utf8Encode('x'.repeat(9000))],
+] as const)("%s that was copied beside quorate's database is refused, and stays", async ([, copied]) => {
+  const directory = await ofFirstRelease(copied);
+  const log = bytesOfLog(directory);
+  await expect(directory.open()).rejects.toThrow('quorate snapshot restore');
+  expect([Buffer.compare(directory.files.bytesOf(GUARD), copied), bytesOfLog(directory)]).toEqual([0, log]);
+  directory.files.remove(GUARD);
+  await closeState(await directory.open());
+});
+
+test("the database of an etcd that has run on the WAL is set aside and quorate's is used, after a power loss at any step", async () => {
+  const theirs = appliedUpTo(3, 2);
   for (let step = 1, wasLost = true; wasLost; step++) {
     const directory = await ofFirstRelease(theirs, step);
     const { files } = directory;
@@ -91,7 +118,7 @@ test("a non-empty etcd database beside quorate's is set aside and quorate's is u
     const state = await directory.open();
     expect([state.applied.index, state.entries.at(-1)?.index]).toEqual([2, 3]);
     expect(isGuard(files, GUARD)).toBe(true);
-    const kept = files.bytesOf(`${DATA_DIR}/etcd-original/member/snap/db`);
+    const kept = files.bytesOf(`${DATA_DIR}/member/etcd-original/member/snap/db`);
     expect(Buffer.compare(kept, theirs), `step ${step}`).toBe(0);
     expect(files.list(DATABASE_DIR).sort()).toEqual(['db', DATABASE_FILE, FORMAT_1_FILE]);
     await closeState(state);

@@ -3,15 +3,17 @@ import { createHash } from 'node:crypto';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { encodeKeyValue } from '#core/mvcc/key-value.ts';
 import { encodeRevision } from '#core/mvcc/revision.ts';
+import { formatGuardBytes } from '#member/migrate/format-guard.ts';
 import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
 import { PAGE_BYTES } from '#adapters/storage/bbolt/format.ts';
 import { MemoryFileSystem } from '../../../support/memory-file-system.ts';
-import { runQuorate } from '../../../support/run-subcommand.ts';
+import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
 import { sampleSize } from '../../../support/test-length.ts';
 
 let dir: string;
@@ -60,7 +62,36 @@ async function restoreError(bytes: Uint8Array, ...flags: string[]): Promise<stri
   return error;
 }
 
+function statusOf(bytes: Uint8Array): Promise<CommandResult> {
+  writeFileSync(file, bytes);
+  return runQuorate('snapshot', 'status', file);
+}
+
 describe('a snapshot file', () => {
+  test('passes status only with its whole checksum, or with a warning if it has none', async () => {
+    const intact = withChecksum(DATABASE);
+    expect(await statusOf(intact)).toMatchObject({ exitCode: 0, error: '' });
+    expect(await statusOf(DATABASE)).toMatchObject({ exitCode: 0, error: expect.stringContaining('no checksum') });
+    for (const bytes of [intact.subarray(0, -1), Buffer.concat([intact, utf8Encode('Snapshot saved\n')])])
+      expect((await statusOf(bytes)).error).toMatch(/^Error: .*cut short, or other bytes were appended/);
+  });
+
+  test.for([
+    ['empty', new Uint8Array(0)],
+    ['compressed with gzip', gzipSync(DATABASE)],
+    ['compressed with zstd', zstdCompressSync(DATABASE)],
+    ['text, which begins with "<Error>AccessDenied', utf8Encode('<Error>AccessDenied</Error>\n')],
+    ['an object of a continuous backup', utf8Encode('QRBACKUP\x01\x00')],
+    ['the database of a quorate data directory', formatGuardBytes()],
+  ] as const)('that is %s is named so by status and restore', async ([kind, bytes]) => {
+    expect((await statusOf(bytes)).error).toContain(`the file is ${kind}`);
+    expect(await restoreError(bytes)).toContain(`the file is ${kind}`);
+  });
+
+  test('that is a directory is named so', async () => {
+    expect((await runQuorate('snapshot', 'status', tmpdir())).error).toMatch(/is a directory: .*--data-dir/);
+  });
+
   test('that is intact is restored', async () => {
     expect(await restoreError(withChecksum(DATABASE))).toBeUndefined();
     expect(await restoreError(DATABASE, '--skip-hash-check')).toBeUndefined();
@@ -78,6 +109,7 @@ describe('a snapshot file', () => {
       );
       bytes[at] = (bytes[at] ?? 0) ^ (1 << random.below(8));
       expect(await restoreError(bytes), `seed ${seed}`).toMatch(/expected sha256|invalid database/);
+      expect((await statusOf(bytes)).error, `seed ${seed}`).toMatch(/^Error: .*(expected sha256|invalid database)/);
       expect(await restoreError(intact.subarray(0, random.below(intact.length))), `seed ${seed}`).toMatch(/^Error: /);
     }
   });

@@ -383,7 +383,8 @@ describe('a second run', () => {
     const { newSetup, request, survivors, dataDir } = await machineWith([listed('q2'), listed('q3')], service);
     newSetup().writeConfiguration([]);
     mkdirSync(join(dataDir, 'member'), { recursive: true });
-    vi.mocked(acceptsConnections).mockResolvedValueOnce(true);
+    // The member is asked for its WAL, and then for its quorum.
+    vi.mocked(acceptsConnections).mockResolvedValueOnce(true).mockResolvedValueOnce(true);
     const survey = vi.spyOn(survivors, 'survey').mockReturnValueOnce(new Promise(() => {}));
     void planRecovery(newSetup(), request([], undefined, ['https://q1:2379']));
     await vi.waitFor(() => expect(survey).toHaveBeenCalled(), 60_000);

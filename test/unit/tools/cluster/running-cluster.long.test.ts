@@ -35,6 +35,14 @@ describe('join', () => {
     expect(cluster.warnings.join()).toMatch(/q1, q2 cannot show .*max-txn-ops/);
   });
 
+  test("does not stop a member of another cluster's quorum", async () => {
+    const cluster = new DescribedCluster().install();
+    const other = { clusterId: 'ffff', hasQuorum: true, members: [voter(1)] };
+    cluster.api.observe = (_, clusterId) => Promise.resolve(clusterId === 'ffff' ? other : cluster.view);
+    const target = { endpoints: [], clusterId: 'ffff', replace: undefined };
+    await expect(join(cluster.setup('q2'), target)).rejects.toThrow("this machine's member is part of a quorum");
+  });
+
   test('keeps the backup and its encryption', async () => {
     await expect(joining(showing('backup-to', 'set').setup('q4'))).rejects.toThrow('backup-to is unset here');
     await expect(joining(showing('backup-key-file', 'plain', 'k').setup('q4', BACKUP))).rejects.toThrow('k on q2');
