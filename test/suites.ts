@@ -26,6 +26,7 @@ const EXTENDED = [
   'integration/cluster-commands/etcd',
   'integration/cluster-commands/joins',
   'integration/cluster-commands/own-backup',
+  'integration/cluster-commands/peer-port',
   'integration/commands/reading-commands',
   'integration/doctor/cluster',
   'integration/etcd/etcd-data-kill',
