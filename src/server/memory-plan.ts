@@ -181,5 +181,5 @@ function divide(
   };
 }
 
-/** Every limit at its maximum. For offline commands, and for tests that do not model memory. */
+/** Every limit at its maximum. For tests that do not model memory. */
 export const AMPLE_MEMORY: MemoryPlan = planMemory({ availableBytes: 1024 ** 4, cpus: 2 });

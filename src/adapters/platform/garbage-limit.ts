@@ -40,6 +40,8 @@ export interface GarbageLimit {
 
 /** Also limits the worker threads that start afterwards. */
 export function limitGarbage(clock: Clock, { totalBytes, consumers }: MemoryPlan, heap: Heap = v8Heap()): GarbageLimit {
+  // A restore sets its own limit within a server's.
+  const outerBytes = getEnvironmentData(THREAD_LIMIT);
   setEnvironmentData(THREAD_LIMIT, consumers.garbage * THREAD_SHARE);
   // The other half may accrue between two checks.
   const growthBytesMax = consumers.garbage / 2;
@@ -58,7 +60,7 @@ export function limitGarbage(clock: Clock, { totalBytes, consumers }: MemoryPlan
     },
     close: () => {
       stop();
-      setEnvironmentData(THREAD_LIMIT, undefined);
+      setEnvironmentData(THREAD_LIMIT, outerBytes);
     },
   };
   return limit;

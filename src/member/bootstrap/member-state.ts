@@ -159,5 +159,7 @@ export function logMemoryBytes(platform: Platform): number {
 /** The functions that build a database from a bbolt file. */
 export function importTools(platform: Platform): Pick<IncomingDeps, 'open' | 'importDatabase'> {
   const open = (path: string): StoredBackend => platform.openBackend(path, false);
-  return { open, importDatabase: platform.importDatabase ?? importHere(platform.files, open) };
+  const here: ImportDatabase = (options) =>
+    importHere(platform.files, open)({ ...options, workingBytes: platform.memory?.importBytes });
+  return { open, importDatabase: platform.importDatabase ?? here };
 }

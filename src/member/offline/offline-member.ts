@@ -22,7 +22,7 @@ import { Scope } from '#server/scope.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { presentSegments } from '#adapters/storage/wal/recovery.ts';
 import { findOwnDatabase } from '../migrate/own-database.ts';
-import { LocalMember } from '../wiring/local-member.ts';
+import type { LocalMember } from '../wiring/local-member.ts';
 import type { MemberDeps } from '../wiring/member-deps.ts';
 import { stateDepsOf } from '../wiring/state-deps.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
@@ -31,7 +31,9 @@ import type { MvccStore } from '#core/mvcc/store.ts';
 import { threadVerifier } from '#adapters/workers/verify-thread.ts';
 import { lockIdle } from './idle-directory.ts';
 import { NoStateError } from './no-state.ts';
+import { offlineMemoryPlan, withinPlan } from './offline-memory.ts';
 import { replayLog } from './replay-log.ts';
+import { withMember } from './with-member.ts';
 import { copySparse, linkOrCopy } from '#adapters/storage/atomic-files.ts';
 import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
 import { GUARD_AND_SNAPSHOT_FILES, LMDB_FILES, UNFINISHED_FILES } from '#adapters/storage/database-files.ts';
@@ -54,8 +56,10 @@ export const directoryAccess: DirectoryAccess = {
   verifyDirectory: async (paths, onProgress) =>
     (await import('./verify-directory.ts')).verifyDirectory(paths, onProgress),
   summarize: (directory) => withOfflineMember(directory, (member, end) => Promise.resolve(summaryOf(member, end))),
-  saveReplayed: (source, file) => replayLog({ ...source, makeDeps: memberDeps }, (member) => saveTo(file, member)),
-  replayInPlace: (source, observe) => replayLog({ ...source, makeDeps: memberDeps, observe }, () => Promise.resolve()),
+  saveReplayed: (source, file) =>
+    replayLog({ ...source, member: memberDeps(source.workDir) }, (member) => saveTo(file, member)),
+  replayInPlace: (source, observe) =>
+    replayLog({ ...source, member: memberDeps(source.workDir), observe }, () => Promise.resolve()),
   convertToEtcd: async (conversion) => (await import('./to-etcd/convert.ts')).convertToEtcd(conversion),
 };
 
@@ -127,21 +131,19 @@ async function withOfflineMember<T>(
   rmSync(workDir, { recursive: true, force: true });
   try {
     copyDirectory(directory, onLoss);
-    const deps = memberDeps(workDir);
-    const repairing = onLoss && {
-      platform: { ...deps.platform, verifier: threadVerifier },
-      repairMode: 'copy' as const,
-      onLoss: (warning: string) => onLoss(renamed(warning)),
-    };
-    const end = await settleLog({ ...deps, ...repairing }, directory.committedOnly);
-    if (end.isBootstrap) throw new NoStateError(dataDir);
-    const member = await LocalMember.open(deps);
-    try {
-      await member.replay();
-      return await body(member, end);
-    } finally {
-      await member.stop();
-    }
+    return await withinPlan(memberDeps(workDir), async (deps) => {
+      const repairing = onLoss && {
+        platform: { ...deps.platform, verifier: threadVerifier },
+        repairMode: 'copy' as const,
+        onLoss: (warning: string) => onLoss(renamed(warning)),
+      };
+      const end = await settleLog({ ...deps, ...repairing }, directory.committedOnly);
+      if (end.isBootstrap) throw new NoStateError(dataDir);
+      return withMember(deps, async (member) => {
+        await member.replay();
+        return body(member, end);
+      });
+    });
   } catch (error) {
     if (error instanceof NoStateError) throw error;
     const advice = codeOf(error) === 'EIO' && onLoss !== undefined ? ': --salvage saves what is readable' : '';
@@ -210,7 +212,7 @@ export function memberDeps(dataDir: string): MemberDeps {
   const files = new NodeFileSystem();
   return {
     config: configFor(dataDir),
-    platform: { files, openBackend: (path) => openDatabase({ path, noSync: true }) },
+    platform: { files, memory: offlineMemoryPlan(), openBackend: (path) => openDatabase({ path, noSync: true }) },
     clock: new NodeClock(),
     installAtOnce: true,
     logger,

@@ -1,90 +1,111 @@
-/** Replays log entries onto an etcd database with the server's own apply code. Used to restore a backup. */
+/**
+ * Replays log entries onto an etcd database with the server's own apply code. Used to restore a backup.
+ *
+ * A starting member loads all unapplied entries into memory, so the log is replayed in parts. Each part gets a new WAL and a new member,
+ * which finishes the part's compactions before it stops. Memory and disk space therefore do not grow with the length of the log.
+ */
+import { rmSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { APPLIED } from '#core/mvcc/meta.ts';
+import type { MvccStore } from '#core/mvcc/store.ts';
 import { join } from 'node:path';
 import { getUint64BE } from '#core/base/bytes.ts';
 import type { Entry } from '#core/gen/raftpb.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
+import { spaceNow } from '#adapters/platform/volume.ts';
 import type { DatabaseWithLog, ReplayObserver } from '#core/ports/directory-access.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { decodeConfState } from '#server/raft/conf-state.ts';
-import type { DurableLog, SnapshotMarkInit } from '#server/raft/durable-log.ts';
+import type { SnapshotMarkInit } from '#server/raft/durable-log.ts';
 import { DatabaseError, DatabaseReader } from '#adapters/storage/bbolt/database-reader.ts';
-import { createWal, openWal } from '#adapters/storage/wal/open.ts';
-import type { WalOptions } from '#adapters/storage/wal/wal-options.ts';
+import { createWal } from '#adapters/storage/wal/open.ts';
+import { memoryOf } from '../bootstrap/member-state.ts';
 import { removeOriginal } from '../migrate/etcd-aside.ts';
-import { LocalMember } from '../wiring/local-member.ts';
+import type { LocalMember } from '../wiring/local-member.ts';
 import type { MemberDeps } from '../wiring/member-deps.ts';
+import { withinPlan } from './offline-memory.ts';
 import { replayedStore } from './replayed-store.ts';
+import { withMember } from './with-member.ts';
 import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
 import { ETCD_DATABASE_FILE } from '#adapters/storage/database-files.ts';
 
-/** A starting member loads all unapplied entries into memory, so a long log is replayed in parts of this size. */
-const PART_BYTES = 32 * 1024 * 1024;
+const PART_BYTES_MAX = 32 * 1024 * 1024;
+/** A part is in memory as downloaded batches, as WAL records, as the member's log and as rows. */
+const PART_MEMORY_SHARE = 1 / 64;
+/** It is on the disk in the WAL, and in the database until its compactions have run. */
+const PART_SPACE_SHARE = 1 / 16;
+/** The memory of an entry's objects. */
+const ENTRY_BYTES = 256;
 /** The replaying member's ID. It is not in the cluster, so no entry can remove it. */
 const REPLAY_ID = 1n;
 
 export interface ReplayDeps extends DatabaseWithLog {
-  readonly makeDeps: (dataDir: string) => MemberDeps;
+  /** For a member in `workDir`. */
+  readonly member: MemberDeps;
   readonly observe?: ReplayObserver;
 }
 
+type Save = (member: LocalMember) => Promise<void>;
+
 /** Calls `save` once, after the replay. Resolves to the revision of the saved state. */
-export async function replayLog(deps: ReplayDeps, save: (member: LocalMember) => Promise<void>): Promise<number> {
-  const source = parted(deps.entries);
+export async function replayLog(deps: ReplayDeps, save: Save): Promise<number> {
+  const source = parted(deps.entries, () => partBytes(deps));
   try {
-    return await replayParts(deps, source, save);
+    return await withinPlan(deps.member, (member) => replayParts({ ...deps, member }, source, save));
   } finally {
     // Cancels the downloads that are still in flight.
     await source.return(undefined);
   }
 }
 
-async function replayParts(
-  { workDir, throughRevision, makeDeps, observe }: ReplayDeps,
-  source: AsyncGenerator<Entry[]>,
-  save: (member: LocalMember) => Promise<void>,
-): Promise<number> {
+async function replayParts(deps: ReplayDeps, source: AsyncGenerator<Entry[]>, save: Save): Promise<number> {
+  const { workDir, throughRevision = Infinity, observe } = deps;
   const { databaseDir, walDir } = new DataDirectory(new NodeFileSystem(), { dataDir: workDir });
-  const start = startOf(join(databaseDir, ETCD_DATABASE_FILE));
-  const options: WalOptions = { fs: new NodeFileSystem(), dir: walDir, clock: new NodeClock(), logger: silentLogger };
-  await writeStart(createWal(options, { nodeID: REPLAY_ID, clusterID: REPLAY_ID }), start);
+  let start = startOf(join(databaseDir, ETCD_DATABASE_FILE));
   // The first round applies no entries. It only converts the database and deletes etcd's original.
   let part: Entry[] = [];
   for (let isFirst = true; ; isFirst = false) {
-    if (part.length > 0) await writePart(openWal(options, undefined).wal, part);
-    const { done, value } = await source.next();
-    const onEntry = ({ index }: Entry): void => observe?.(replayedStore(member.state.store), index);
-    const member: LocalMember = await LocalMember.open({ ...makeDeps(workDir), onEntry });
-    try {
+    start = await replaceWal(walDir, start, part.splice(0));
+    let store: MvccStore;
+    const onEntry = ({ index }: Entry): void => observe?.(replayedStore(store), index);
+    const revision = await withMember({ ...deps.member, onEntry }, async (member) => {
+      ({ store } = member.state);
       if (isFirst) await removeOriginal(workDir);
-      if (isFirst) observe?.(replayedStore(member.state.store), undefined);
+      if (isFirst) observe?.(replayedStore(store), undefined);
       await member.replay(throughRevision);
-      const { currentRev } = member.state.store;
-      if (done === true || currentRev >= (throughRevision ?? Infinity)) {
-        await save(member);
-        return currentRev;
+      await member.compactor.whenDone();
+      const next = store.currentRev < throughRevision ? await source.next() : undefined;
+      if (next?.done === false) {
+        part = next.value;
+        return undefined;
       }
-      part = value;
-    } finally {
-      await member.stop();
-    }
+      await save(member);
+      return store.currentRev;
+    });
+    if (revision !== undefined) return revision;
   }
 }
 
-async function* parted(entries: DatabaseWithLog['entries']): AsyncGenerator<Entry[]> {
+function partBytes({ workDir, member }: ReplayDeps): number {
+  const memoryBytes = memoryOf(member.platform).availableBytes;
+  const freeBytes = spaceNow(workDir)?.freeBytes ?? Infinity;
+  return Math.min(PART_BYTES_MAX, memoryBytes * PART_MEMORY_SHARE, freeBytes * PART_SPACE_SHARE);
+}
+
+/** A part ends with the batch that reaches `bytesMax`. */
+async function* parted(entries: DatabaseWithLog['entries'], bytesMax: () => number): AsyncGenerator<Entry[]> {
   let part: Entry[] = [];
-  let bytes = 0;
+  let leftBytes = bytesMax();
   for await (const some of entries) {
     for (const entry of some) {
       part.push({ ...entry });
-      bytes += entry.data.length;
+      leftBytes -= ENTRY_BYTES + entry.data.length;
     }
-    if (bytes < PART_BYTES) continue;
+    if (leftBytes > 0 || part.length === 0) continue;
     yield part;
     part = [];
-    bytes = 0;
+    leftBytes = bytesMax();
   }
   if (part.length > 0) yield part;
 }
@@ -109,14 +130,17 @@ function startOf(path: string): SnapshotMarkInit {
   }
 }
 
-async function writeStart(wal: DurableLog, start: SnapshotMarkInit): Promise<void> {
-  await promisify(wal.markSnapshot.bind(wal))(start);
-  await promisify(wal.append.bind(wal))({ term: start.term, vote: 0n, commit: start.index }, [], 'sync');
-  await promisify(wal.close.bind(wal))();
-}
-
-async function writePart(wal: DurableLog, part: readonly Entry[]): Promise<void> {
-  const last = part.at(-1) as Entry;
-  await promisify(wal.append.bind(wal))({ term: last.term, vote: 0n, commit: last.index }, part, 'sync');
-  await promisify(wal.close.bind(wal))();
+/** Writes a WAL with only `part`, for a database that is at `start`. Resolves to the WAL's end. */
+async function replaceWal(dir: string, start: SnapshotMarkInit, part: readonly Entry[]): Promise<SnapshotMarkInit> {
+  rmSync(dir, { recursive: true, force: true });
+  const options = { fs: new NodeFileSystem(), dir, clock: new NodeClock(), logger: silentLogger, fillAhead: false };
+  const wal = createWal(options, { nodeID: REPLAY_ID, clusterID: REPLAY_ID });
+  const { index, term } = part.at(-1) ?? start;
+  try {
+    await promisify(wal.markSnapshot.bind(wal))(start);
+    await promisify(wal.append.bind(wal))({ term, vote: 0n, commit: index }, part, 'sync');
+  } finally {
+    await promisify(wal.close.bind(wal))();
+  }
+  return { index, term };
 }

@@ -238,6 +238,7 @@ function onNoSpaceChange(
   const logger = deps.logger.child('backend');
   const after = `${Math.round(lastedMs / 1000)}s`;
   if (volumes !== undefined) volumes.isRefused = error !== undefined;
+  if (error !== undefined) deps.onNoSpace?.(error);
   if (error === undefined) {
     logger.info('the disk takes the database again', { after });
     return;

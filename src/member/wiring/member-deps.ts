@@ -36,6 +36,8 @@ export interface MemberDeps extends RepairOptions, DataSources {
   readonly onRemoved?: (() => void) | undefined;
   /** Called after a failure that makes it unsafe to acknowledge anything. The process must exit. */
   readonly onFatal: (what: string, error: Error) => void;
+  /** Called when the volume refuses a commit of the database, which the member then retries. */
+  readonly onNoSpace?: ((error: Error) => void) | undefined;
   /** Receives the exceptions of Raft, of applying and of compactions. The member must then stop. Default: they are thrown. */
   readonly onUncaught?: ((error: unknown) => void) | undefined;
   /** Called at most once, when damaged data has been recorded. The next start repairs it. Default: onFatal is called. */
