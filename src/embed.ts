@@ -267,7 +267,7 @@ async function openMember(
   });
   failures.flusher = member.flusher;
   await completeRestore(member.state);
-  await staleCheck?.beforeStart(member, scope.signal);
+  await staleCheck?.beforeStart(member, backup?.list, scope.signal);
   await record?.add(member.state);
   return { member, backup };
 }

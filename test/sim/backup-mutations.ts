@@ -16,7 +16,7 @@ export const BACKUP_MUTATIONS: readonly SourceMutation[] = [
     name: 'backup: retention trusts the wall clock alone',
     edits: [
       {
-        file: 'src/adapters/backup/catalog.ts',
+        file: 'src/adapters/backup/retention.ts',
         before: 'ageMs >= keepMs && (timeMs <= nowMs - keepMs || timeMs > nowMs)',
         after: 'timeMs <= nowMs - keepMs',
       },

@@ -13,9 +13,9 @@ import {
 import { inspect, type Inspection, type RestorableState } from './inspection.ts';
 import type { BackupKey } from './key.ts';
 import type { GenerationName } from './names.ts';
-import type { ObjectStore, OpenStore } from './object-store.ts';
+import type { CreateOptions, ObjectStore, OpenStore } from './object-store.ts';
 import { IdleTimeout } from './idle-timeout.ts';
-import { listBackup, nameWithin } from './read-chain.ts';
+import { hasObject, listBackup, nameWithin } from './read-chain.ts';
 import { seal, unseal, type ObjectCodec } from './sealed.ts';
 import { abortable } from '#server/sleep.ts';
 
@@ -27,7 +27,9 @@ export interface Archive {
    * Resolves to the object's size once it is durable. If the name exists, that object has the same content and is left
    * alone. The archive takes ownership of an array and its buffers.
    */
-  write(name: string, content: Content, signal: AbortSignal): Promise<number>;
+  write(name: string, content: Content, signal: AbortSignal, options?: CreateOptions): Promise<number>;
+  has(name: string, signal: AbortSignal): Promise<boolean>;
+  remove(name: string, signal: AbortSignal): Promise<void>;
   /** Removes expired objects. `own` is the generation that the caller writes. */
   removeOld(own: GenerationName, rules: RemovalRules, signal: AbortSignal): Promise<Remains>;
   /** Merges small log objects of this generation, which temporarily needs extra space. */
@@ -72,7 +74,7 @@ export class StoreArchive implements Archive {
     );
   }
 
-  async write(name: string, content: Content, signal: AbortSignal): Promise<number> {
+  async write(name: string, content: Content, signal: AbortSignal, options?: CreateOptions): Promise<number> {
     const { key } = this.#deps;
     let bytes = 0;
     const counted = async function* (chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
@@ -84,9 +86,17 @@ export class StoreArchive implements Archive {
     await this.#withStore(signal, (store, idleTimeout) => {
       // Watch both input and output: highly compressible content produces output long after it was read.
       const sealed = this.#codec.seal(nameWithin(name), key, idleTimeout.watch(content));
-      return store.create(name, idleTimeout.watch(counted(sealed)), { signal: idleTimeout.signal });
+      return store.create(name, idleTimeout.watch(counted(sealed)), { ...options, signal: idleTimeout.signal });
     });
     return bytes;
+  }
+
+  has(name: string, signal: AbortSignal): Promise<boolean> {
+    return this.#withStore(signal, (store, idleTimeout) => hasObject({ store, signal: idleTimeout.signal }, name));
+  }
+
+  remove(name: string, signal: AbortSignal): Promise<void> {
+    return this.#withStore(signal, (store, idleTimeout) => store.remove(name, { signal: idleTimeout.signal }));
   }
 
   removeOld(own: GenerationName, rules: RemovalRules, signal: AbortSignal): Promise<Remains> {

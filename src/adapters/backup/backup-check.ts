@@ -2,11 +2,15 @@
  * A member's check of the backup. The writer checks that what it wrote is still there and is what a restore would choose.
  * Every other member checks that it could take over: it sees a current backup, has its key, and can write.
  */
+import { redactUrl } from '#core/base/redact-url.ts';
 import type { Problem } from '#core/base/self-check.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Archive } from './archive.ts';
+import type { Gap } from './gaps.ts';
+import { dismissalAdvice } from './histories.ts';
 import type { Inspection, RestorableState } from './inspection.ts';
 import type { BackedUpMember } from './member-log.ts';
+import type { OwnHistory } from './own-history.ts';
 import type { BackupWriter } from './writer.ts';
 
 const FOLDER = { intervalMs: 60_000, gapMs: 250 };
@@ -22,7 +26,9 @@ export interface BackupCheckDeps {
   /** --backup-interval. */
   readonly writeIntervalMs: number;
   readonly archive: Pick<Archive, 'inspect'>;
-  readonly writer: Pick<BackupWriter, 'written' | 'checkListingSoon'>;
+  readonly writer: Pick<BackupWriter, 'written' | 'checkListingSoon' | 'refusal'> & {
+    readonly history: Pick<OwnHistory, 'pollSoon'>;
+  };
   readonly member: Pick<BackedUpMember, 'applied'>;
   readonly clock: Clock;
 }
@@ -33,6 +39,8 @@ export class BackupCheck {
   readonly gapMs: number;
   /** The generation that a restore would choose, as of the last run. */
   latestGeneration: string | undefined;
+  /** Of the current history, as of the last run. */
+  gaps: readonly Gap[] = [];
   readonly #deps: BackupCheckDeps;
   /** An index that was applied at that monotonic time, and that no listing has shown yet. */
   #awaited: { readonly index: number; readonly sinceMs: number } | undefined;
@@ -47,14 +55,30 @@ export class BackupCheck {
     const { written } = writer;
     const inspection = await archive.inspect(written, signal);
     const { latest, isIncomplete, writeError } = inspection;
-    this.latestGeneration = latest?.generation;
+    this.latestGeneration = inspection.rivalry === undefined ? latest?.generation : undefined;
+    this.gaps = inspection.gaps ?? [];
+    // The rivals may be parts of one log, which this member can prove.
+    if (inspection.rivalry !== undefined) writer.history.pollSoon();
     // The writer confirms the loss, and replaces what is missing with a snapshot.
     if (isIncomplete) writer.checkListingSoon();
-    const problem = written === undefined ? this.#takeoverProblem(inspection) : writerProblem(inspection, written);
+    const problem =
+      this.#destinationProblem(inspection) ??
+      (written === undefined ? this.#takeoverProblem(inspection) : writerProblem(inspection, written));
     return [
       ...(writeError === undefined ? [] : [{ name: 'unwritable', detail: writeError } as const]),
       ...(problem === undefined ? [] : [problem]),
     ];
+  }
+
+  #destinationProblem({ rivalry, shortfall, archived }: Inspection): Problem<'backup'> | undefined {
+    const {
+      writer: { refusal },
+      url,
+    } = this.#deps;
+    if (refusal !== undefined) return { name: refusal.problem, detail: refusal.message };
+    if (rivalry !== undefined) return { name: 'shadowing', detail: `${rivalry}: ${dismissalAdvice(redactUrl(url))}` };
+    if (shortfall !== undefined) return { name: 'incomplete', detail: shortfall };
+    return archived === undefined ? undefined : { name: 'archived', detail: archived };
   }
 
   #takeoverProblem({ latest }: Inspection): Problem<'backup'> | undefined {
@@ -72,10 +96,9 @@ export class BackupCheck {
 }
 
 function writerProblem(inspection: Inspection, own: RestorableState): Problem<'backup'> | undefined {
-  const { latest, isIncomplete, isMixed, shadowing } = inspection;
+  const { latest, isIncomplete, isMixed } = inspection;
   if (isIncomplete) return { name: 'incomplete', detail: `${own.generation} does not reach index ${own.index}` };
   if (isMixed) return { name: 'mixed', detail: `the terms in ${latest?.generation} decrease` };
-  if (latest?.generation === own.generation)
-    return shadowing === undefined ? undefined : { name: 'shadowing', detail: shadowing };
+  if (latest?.generation === own.generation) return undefined;
   return { name: 'superseded', detail: `a restore would choose ${latest?.generation} instead of ${own.generation}` };
 }

@@ -5,7 +5,13 @@ import { access, link, mkdir, open, readdir, rename, rm, stat, unlink, type File
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { codeOf } from '#core/base/thrown.ts';
-import { ObjectMissing, type ObjectStore, type StoreCall, type StoredObject } from './object-store.ts';
+import {
+  ObjectMissing,
+  type CreateOptions,
+  type ObjectStore,
+  type StoreCall,
+  type StoredObject,
+} from './object-store.ts';
 import { redactUrl } from '#core/base/redact-url.ts';
 import { abortable } from '#server/sleep.ts';
 
@@ -46,7 +52,11 @@ class FolderStore implements ObjectStore {
     this.#root = root;
   }
 
-  async create(name: string, chunks: AsyncIterable<Uint8Array>, { signal }: StoreCall): Promise<boolean> {
+  async create(
+    name: string,
+    chunks: AsyncIterable<Uint8Array>,
+    { signal, needsFolder }: StoreCall & CreateOptions,
+  ): Promise<boolean> {
     const path = join(this.#root, name);
     const dir = dirname(path);
     const call = <T>(run: () => Promise<T>): Promise<T> => this.#lock.take(signal, run);
@@ -55,7 +65,7 @@ class FolderStore implements ObjectStore {
       await opened.close();
       await unlink(temporary);
     };
-    const file = await this.#lock.take(signal, () => this.#open(temporary, dir), cleanUp);
+    const file = await this.#lock.take(signal, () => this.#open(temporary, dir, needsFolder), cleanUp);
     try {
       for await (const chunk of chunks) await call(() => writeAll(file, chunk));
       await call(async () => {
@@ -136,23 +146,15 @@ class FolderStore implements ObjectStore {
     return Promise.resolve();
   }
 
-  /** The directory usually exists, so try the open first. Checking would cost two more calls per second. */
-  async #open(temporary: string, dir: string): Promise<FileHandle> {
-    if (this.#isSwept) {
-      const file = await open(temporary, 'wx', FILE_MODE).catch(missingAsNone);
-      if (file !== undefined) return file;
+  async #open(temporary: string, dir: string, needsFolder = false): Promise<FileHandle> {
+    if (!needsFolder) {
+      // Not its parents: see openFolderStore().
+      await mkdir(this.#root, { mode: DIR_MODE }).catch(existsAsNone);
+      await mkdir(dir, { recursive: true, mode: DIR_MODE });
     }
-    await this.#makeDir(dir);
-    return open(temporary, 'wx', FILE_MODE);
-  }
-
-  async #makeDir(dir: string): Promise<void> {
-    // Not its parents: see openFolderStore().
-    await mkdir(this.#root, { mode: DIR_MODE }).catch(existsAsNone);
-    await mkdir(dir, { recursive: true, mode: DIR_MODE });
-    if (this.#isSwept) return;
+    if (!this.#isSwept) await removeLeft(dir);
     this.#isSwept = true;
-    await removeLeft(dir);
+    return open(temporary, 'wx', FILE_MODE);
   }
 }
 

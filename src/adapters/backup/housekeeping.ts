@@ -1,12 +1,11 @@
 /** Removes expired objects, merges small ones, and reports the damage and the incomplete listings that it meets. */
 import {
   coveredLogs,
-  expired,
   finishedRuns,
+  isStray,
   newestChain,
   type Generation,
   type MergeRules,
-  type RetentionRules,
   type StoredClockRecord,
   type StoredLog,
   type StoredSnapshot,
@@ -14,7 +13,8 @@ import {
 import { generationText, objectText, type GenerationName } from './names.ts';
 import { ObjectMissing } from './object-store.ts';
 import type { IdleTimeout } from './idle-timeout.ts';
-import { listBackup, nameWithin, type BackupSource } from './read-chain.ts';
+import { hasObject, listBackup, nameWithin, type BackupSource } from './read-chain.ts';
+import { expired, type RetentionRules } from './retention.ts';
 import { SealError, type ObjectCodec } from './sealed.ts';
 
 /** Maximum size of a merged object: a restore to a point inside it has to download it. */
@@ -44,6 +44,8 @@ export interface Remains {
   readonly unlisted?: string;
   /** An object that should have replaced others. If set, nothing was removed. */
   readonly damaged?: DamagedObject;
+  /** The generation has neither a snapshot nor a history record. */
+  readonly isGone?: true;
 }
 
 export interface MergePeriods extends Omit<MergeRules, 'bytesMax'> {
@@ -78,8 +80,10 @@ export async function removeOld(deps: HousekeepingDeps, own: GenerationName, rul
   // While another member merges, a listing may have neither the parts nor the merged object.
   if (!listing.isComplete) listing = await checkedListing(deps, own, rules);
   const { generations, restorableTo, unlisted, isComplete } = listing;
-  if (!isComplete) return { removed: 0, restorableTo, ...(unlisted !== undefined && { unlisted }) };
+  if (unlisted !== undefined) return { removed: 0, restorableTo, unlisted };
   const listed = find(generations, own);
+  if (listed === undefined || isStray(listed)) return { removed: 0, restorableTo, isGone: true };
+  if (!isComplete) return { removed: 0, restorableTo };
   const usable = generations.map((each) => (each === listed ? withoutDamaged(each, rules) : each));
   const generation = find(usable, own);
   const redundant = generation === undefined ? [] : [...coveredLogs(generation), ...repeatedIdleRecords(generation)];
@@ -144,10 +148,14 @@ async function checkedListing(
   const generations = await listBackup(source, () => idleTimeout.refresh());
   const generation = find(generations, own);
   const restorableTo = (generation && newestChain(generation)?.end.index) ?? 0;
-  const objects = [...(generation?.snapshots ?? []), ...(generation?.logs ?? [])];
+  const objects = [
+    ...(generation?.snapshots ?? []),
+    ...(generation?.logs ?? []),
+    ...(generation?.historyRecords ?? []),
+  ];
   let unlisted: string | undefined;
   for (const name of rules.written ?? []) {
-    if (!objects.some((object) => object.name === name) && (await exists(source, name))) unlisted ??= name;
+    if (!objects.some((object) => object.name === name) && (await hasObject(source, name))) unlisted ??= name;
   }
   return {
     generations,
@@ -155,16 +163,6 @@ async function checkedListing(
     unlisted,
     isComplete: unlisted === undefined && restorableTo >= rules.restorableTo,
   };
-}
-
-async function exists({ store, signal }: BackupSource, name: string): Promise<boolean> {
-  try {
-    for await (const _chunk of store.read(name, { signal })) break;
-    return true;
-  } catch (error) {
-    if (error instanceof ObjectMissing) return false;
-    throw error;
-  }
 }
 
 /** Of consecutive idle records at one index, only the last is needed. */

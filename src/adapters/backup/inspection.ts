@@ -1,9 +1,10 @@
 /** What one member sees at the backup destination, and whether it can write there. It creates no folder. */
 import { messageOf } from '#core/base/thrown.ts';
-import { latestChain, newestChain, type Generation } from './catalog.ts';
+import { newestChain, type Generation } from './catalog.ts';
+import { archivedObject, gapsOf, unreachableEnd, type Gap } from './gaps.ts';
+import { contenders, newestRestorable, readHistories, rivalryText, type History } from './histories.ts';
 import type { HousekeepingDeps } from './housekeeping.ts';
 import { listBackup } from './read-chain.ts';
-import { findShadowing, shadowingText } from './shadowing.ts';
 
 export interface RestorableState {
   /** The generation's name. */
@@ -20,8 +21,14 @@ export interface Inspection {
   /** Whether the terms of the newest state's objects decrease, which those of one log cannot. */
   readonly isMixed: boolean;
   readonly writeError: string | undefined;
-  /** Set to a description if `latest` began empty beside an earlier generation with data. */
-  readonly shadowing?: string | undefined;
+  /** Describes the histories that compete. A restore would then refuse to choose `latest`. */
+  readonly rivalry?: string | undefined;
+  /** Describes what the newest state lacks. */
+  readonly shortfall?: string | undefined;
+  /** The name of an archived object of the newest state. */
+  readonly archived?: string | undefined;
+  /** Of the current history. */
+  readonly gaps?: readonly Gap[] | undefined;
 }
 
 /** `written`: what the caller had written before this call, if it is the writer. Rejects if the listing fails. */
@@ -32,8 +39,13 @@ export async function inspect(
   const list = (): Promise<Generation[]> => listBackup(source, () => idleTimeout.refresh());
   let generations = await list();
   // During a merge, a listing may have neither the parts nor the merged object.
-  if (lacks(generations, written)) generations = await list();
-  const chain = latestChain(generations.flatMap((generation) => newestChain(generation) ?? []));
+  let histories = readHistories(generations);
+  const hasGap = (history: History): boolean => gapsOf(history).length > 0 || shortfallOf(history) !== undefined;
+  if (lacks(generations, written) || contenders(histories).some(hasGap)) {
+    generations = await list();
+    histories = readHistories(generations);
+  }
+  const chain = newestRestorable(histories);
   const latest = chain && {
     generation: chain.generation.text,
     keyId: chain.generation.name.key,
@@ -45,7 +57,8 @@ export async function inspect(
   } catch (error) {
     writeError = messageOf(error);
   }
-  const found = findShadowing(generations);
+  const open = contenders(histories);
+  const current = open.length === 1 ? open[0] : undefined;
   const terms = chain === undefined ? [] : [chain.snapshot, ...chain.logs].map(({ end }) => end.term);
   const isMixed = terms.some((term, at) => term < (terms[at - 1] ?? 0));
   return {
@@ -53,8 +66,16 @@ export async function inspect(
     isIncomplete: lacks(generations, written),
     isMixed,
     writeError,
-    shadowing: found && shadowingText(found),
+    rivalry: open.length > 1 ? rivalryText(open) : undefined,
+    shortfall: current && shortfallOf(current),
+    archived: current && archivedObject(current)?.name,
+    gaps: current && gapsOf(current),
   };
+}
+
+/** A generation's first snapshot may still be uploading, which the writer's own metrics show. */
+function shortfallOf(history: History): string | undefined {
+  return history.newest.snapshots.length === 0 ? undefined : unreachableEnd(history);
 }
 
 function lacks(generations: readonly Generation[], written: RestorableState | undefined): boolean {

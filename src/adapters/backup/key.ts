@@ -2,6 +2,9 @@
 import { createHash, hkdfSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 
+/** In a list of key files, it stands for no encryption. */
+export const NO_KEY = 'none';
+
 const BYTES_MIN = 32;
 
 export interface BackupKey {

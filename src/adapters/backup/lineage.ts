@@ -9,7 +9,9 @@
  * - A later generation continues the member's history if it extends the same log (after a key rotation or a gap), or if it belongs to a
  *   restored cluster. A listing does not say what a cluster was restored from, so every restored one counts.
  */
-import { lastRestorePoint, latestChain, newestChain, type Chain, type Generation } from './catalog.ts';
+import { lastRestorePoint, newestChain, type Chain, type Generation } from './catalog.ts';
+import { newestRestorable, readHistories } from './histories.ts';
+import { beginsRestored } from './inferred-records.ts';
 import { generationTag, type Mark, type RestorePoint } from './names.ts';
 
 /** The member's data before it starts. */
@@ -36,6 +38,8 @@ export interface LineageContext {
   readonly isAutomaticRestore: boolean;
   /** The member writes its backup to the listed destination. */
   readonly writesHere: boolean;
+  /** Only the conflict `ahead` counts. */
+  readonly isOwnOnly?: boolean;
 }
 
 export interface Conflict {
@@ -88,7 +92,8 @@ export async function findConflict(
   if (!hasOwn && !context.writesHere && isRestored) return undefined;
   for (const { span, relation } of related.filter((each) => counts(each.span))) {
     const kind = conflictKind(span, relation, { local, context, hasOwn });
-    if (kind !== undefined) return { kind, generation: span.text, end: span.end };
+    if (kind === 'ahead' || (kind !== undefined && context.isOwnOnly !== true))
+      return { kind, generation: span.text, end: span.end };
   }
   return undefined;
 }
@@ -107,7 +112,7 @@ export async function compareWithBackup(
   superseded: Superseded,
 ): Promise<Comparison | undefined> {
   const chains = generations.flatMap((generation) => newestChain(generation) ?? []);
-  const newest = latestChain(chains);
+  const newest = newestRestorable(readHistories(generations));
   if (newest === undefined) return undefined;
   const span = spanOf(restorablePart(newest)) as Span;
   // Without marks, a relation rests on positions alone, which only one cluster's log can order.
@@ -147,14 +152,6 @@ function conflictKind(
   if (relation === 'unknown' && !hasOwn && end.revision <= local.revisionMax) return undefined;
   // Without an own generation, only the revision says which history came later.
   return beginsRestored(start) && (hasOwn || reachesDisk) ? 'continued' : undefined;
-}
-
-/**
- * A bootstrapped cluster starts at revision 1, gains at most one revision per entry, and gains none from its first three entries (membership,
- * election, member attributes). A restore keeps or raises the revision and restarts the index at 1.
- */
-export function beginsRestored({ index, revision }: Pick<RestorePoint, 'index' | 'revision'>): boolean {
-  return revision > Math.max(1, index - 2);
 }
 
 async function relationOf({ end, marks }: Span, local: LocalHistory): Promise<Relation> {

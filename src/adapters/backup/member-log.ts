@@ -5,7 +5,7 @@ import type { EntryReader } from '#server/raft/durable-log.ts';
 import type { DatabaseSnapshot } from '#server/state/snapshot-source.ts';
 import { BatchWriter } from './batches.ts';
 import { markOf } from './recent-entries.ts';
-import type { Mark, RestorePoint } from './names.ts';
+import type { RestorePoint } from './names.ts';
 
 export interface AppliedPoint {
   readonly index: number;
@@ -73,23 +73,21 @@ export async function* batchesOnDisk(
   }
 }
 
-/** Whether the member's log contains the marked entry. Also false if the log begins after it. */
-async function hasMark(deps: LookupDeps, mark: Mark | undefined): Promise<boolean> {
-  const entry = mark && (await appliedEntry(deps, mark.index));
-  return entry !== undefined && markOf(entry).hash === mark?.hash;
-}
+/** `unknown`: the member's state may follow from the restore point, but its log does not reach back to the mark. */
+export type Standing = 'contained' | 'contradicted' | 'unknown';
 
-/**
- * Whether the member's log contains the restore point. The mark alone does not prove it: a rolled-back disk may lack
- * the elections after it.
- */
-export async function hasRestorePoint(deps: LookupDeps, end: RestorePoint): Promise<boolean> {
-  if (!(await hasMark(deps, end.mark))) return false;
-  return end.index === end.mark?.index || (await appliedEntry(deps, end.index))?.term === end.term;
+/** Compares the applied log with a restore point. The mark alone proves too little: a rolled-back disk may lack the elections after it. */
+export async function standingOf(deps: LookupDeps, end: RestorePoint): Promise<Standing> {
+  const { index, term, revision } = deps.member.applied();
+  if (end.index > index || end.term > term || end.revision > revision) return 'contradicted';
+  const marked = end.mark && (await appliedEntry(deps, end.mark.index));
+  if (marked !== undefined && markOf(marked).hash !== end.mark?.hash) return 'contradicted';
+  const last = end.index === end.mark?.index ? marked : await appliedEntry(deps, end.index);
+  if (last !== undefined && last.term !== end.term) return 'contradicted';
+  return marked === undefined || last === undefined ? 'unknown' : 'contained';
 }
 
 async function appliedEntry({ member, clock, stopping }: LookupDeps, index: number): Promise<Entry | undefined> {
-  if (index > member.applied().index) return undefined;
   await member.untilDurable(index, stopping);
   try {
     for await (const [entry] of entriesOf(member.readLog(index - 1), index - 1, index, clock)) return entry;

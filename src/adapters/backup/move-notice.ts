@@ -5,7 +5,7 @@
 import { Readable } from 'node:stream';
 import { safeText } from '#core/base/key-text.ts';
 import { redactUrl } from '#core/base/redact-url.ts';
-import { latestChain, newestChain } from './catalog.ts';
+import { newestRestorable, readHistories } from './histories.ts';
 import { clusterTagOf } from './names.ts';
 import type { ObjectStore, StoreCall } from './object-store.ts';
 import { listBackup } from './read-chain.ts';
@@ -63,6 +63,6 @@ async function readNotice(store: ObjectStore, call: StoreCall): Promise<Notice> 
 }
 
 async function lastWriter(store: ObjectStore, call: StoreCall): Promise<string | undefined> {
-  const latest = latestChain((await listBackup({ store, ...call })).flatMap((each) => newestChain(each) ?? []));
+  const latest = newestRestorable(readHistories(await listBackup({ store, ...call })));
   return latest && clusterTagOf(latest.generation.name);
 }

@@ -26,7 +26,7 @@ export interface ObjectStore {
    * durable when the promise resolves, and no reader ever sees a partial object. If `chunks` throws, the call rejects
    * and creates nothing.
    */
-  create(name: string, chunks: AsyncIterable<Uint8Array>, options: StoreCall): Promise<boolean>;
+  create(name: string, chunks: AsyncIterable<Uint8Array>, options: StoreCall & CreateOptions): Promise<boolean>;
   /**
    * Streams the object in chunks of any size. Throws ObjectMissing if it does not exist. Leaving the iteration early
    * cancels the transfer. A truncated transfer always throws.
@@ -51,6 +51,11 @@ export interface ObjectStore {
 
 export interface StoreCall {
   readonly signal: AbortSignal;
+}
+
+export interface CreateOptions {
+  /** A store with folders fails with the code ENOENT instead of creating the object's. */
+  readonly needsFolder?: boolean;
 }
 
 export interface ListCall extends StoreCall {

@@ -2,10 +2,11 @@
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { GenerationAge } from './ages.ts';
-import { continues, lastRestorePoint, newestChain, type Generation } from './catalog.ts';
+import { lastRestorePoint, newestChain, type Generation } from './catalog.ts';
 import { JUMP_TOLERANCE_MS } from './clock-records.ts';
-import { hasRestorePoint, type AppliedPoint, type BackedUpMember } from './member-log.ts';
+import type { AppliedPoint, BackedUpMember } from './member-log.ts';
 import { generationTag, generationText, type GenerationName, type RestorePoint } from './names.ts';
+import type { Own, OwnHistory } from './own-history.ts';
 import { StampClock, type Predecessor } from './stamp-clock.ts';
 import { lastTimeMs, timelineOf } from './timeline.ts';
 
@@ -23,6 +24,8 @@ export interface BackupPosition {
   base: BaseSnapshot | undefined;
   /** The size of the log after `base`. */
   logBytes: number;
+  /** The name of the history record, if this member began the generation. */
+  readonly record?: string;
   /** The name of the last log object that this member wrote. */
   lastLog?: string;
   /** This member has stored the cluster's origin in the generation. */
@@ -47,8 +50,8 @@ export interface PositionFinderDeps {
   readonly member: BackedUpMember;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly randomTag: () => string;
-  readonly stopping: AbortSignal;
+  readonly randomHex: (digits: number) => string;
+  readonly history: OwnHistory;
 }
 
 /** Enough for a leader change at the shortest backup interval. */
@@ -75,39 +78,24 @@ export class PositionFinder {
 
   /** `generations`: a listing taken while this member led in `term`. undefined: it no longer does. */
   async find(generations: readonly Generation[], term: number): Promise<BackupPosition | undefined> {
-    const { member } = this.#deps;
+    const { member, history, keyId } = this.#deps;
     // Catch up first: a deposed leader would mistake its successor's objects for another cluster's backup.
     await member.catchUp();
-    const own = await this.#ownOf(generations);
     if (member.applied().term !== term) return undefined;
-    const position = own === undefined ? this.#begin(generations, term) : this.#resume(generations, own, term);
-    this.#lastGeneration = generationText(position.generation);
+    const own = await history.claim(generations);
+    // After a long pause, the log may not reach back to the mark of the generation that this member wrote last.
+    const resumed = own?.history.newest;
+    const canResume = resumed?.name.key === keyId && (own?.isProven === true || resumed.text === this.#lastGeneration);
+    if (member.applied().term !== term) return undefined;
+    const position = canResume ? this.#resume(resumed, term) : await this.#begin(generations, own, term);
+    if (position !== undefined) this.#lastGeneration = generationText(position.generation);
     return position;
   }
 
-  async #ownOf(generations: readonly Generation[]): Promise<Generation | undefined> {
-    const { keyId } = this.#deps;
-    for (const generation of generations.toReversed()) {
-      const end = lastRestorePoint(generation);
-      // After a long pause the log may not reach back to the mark.
-      const isKnown = generation === generations.at(-1) && generation.text === this.#lastGeneration;
-      if (end === undefined || !(isKnown || (await hasRestorePoint(this.#deps, end)))) continue;
-      // A successor without a mark is not recognised as own. A restore may still prefer it to this generation.
-      if (generations.some((later) => continues(later, generation))) return undefined;
-      // Only the newest own generation may grow: lineage.ts does not look at earlier ones.
-      return generation.name.key === keyId ? generation : undefined;
-    }
-    return undefined;
-  }
-
-  #resume(generations: readonly Generation[], generation: Generation, term: number): BackupPosition {
+  #resume(generation: Generation, term: number): BackupPosition {
     const { member, clock, logger } = this.#deps;
     const end = lastRestorePoint(generation) as RestorePoint;
     logger.info('going on with the backup', { generation: generation.text, from: end.index });
-    const number = nextNumber(generations);
-    if (generation.name.number < number - 1) {
-      logger.warn('another cluster has begun a backup at the same destination', { number });
-    }
     const nowMs = clock.monotonicMs();
     const age = GenerationAge.own(generation);
     const chain = newestChain(generation);
@@ -139,13 +127,19 @@ export class PositionFinder {
     return this.#samples[wasFollowing ? at : at - 1]?.atMs ?? -Infinity;
   }
 
-  #begin(generations: readonly Generation[], term: number): BackupPosition {
-    const { keyId, member, clock, logger, randomTag } = this.#deps;
+  async #begin(
+    generations: readonly Generation[],
+    own: Own | undefined,
+    term: number,
+  ): Promise<BackupPosition | undefined> {
+    const { keyId, member, clock, logger, randomHex, history } = this.#deps;
     const generation = {
       number: nextNumber(generations),
-      tag: generationTag(member.clusterId, randomTag()),
+      tag: generationTag(member.clusterId, randomHex(4)),
       key: keyId,
     };
+    const record = await history.begin(generationText(generation), own, generations);
+    if (member.applied().term !== term) return undefined;
     logger.info('beginning a backup', { generation: generationText(generation) });
     // If an earlier generation ends in the future, a start record makes this one the newer all the same.
     const timeMs = generations.reduce(
@@ -153,10 +147,11 @@ export class PositionFinder {
       0,
     );
     const stamps = new StampClock(clock, member.applied(), { timeMs, earliestMs: timeMs, latestMs: Infinity });
-    return { term, generation, stamps, end: undefined, endSeenMs: 0, base: undefined, logBytes: 0 };
+    return { term, generation, record, stamps, end: undefined, endSeenMs: 0, base: undefined, logBytes: 0 };
   }
 }
 
+/** A leader that was deposed before its first upload has left only its history record. */
 function nextNumber(generations: readonly Generation[]): number {
-  return (generations.at(-1)?.name.number ?? 0) + 1;
+  return (generations.findLast((generation) => lastRestorePoint(generation) !== undefined)?.name.number ?? 0) + 1;
 }

@@ -6,8 +6,6 @@
  */
 import type { Clock } from '#core/ports/clock.ts';
 import type { BackupNeeds } from '#server/state/backlog-hold.ts';
-import { lastRestorePoint, type Generation } from './catalog.ts';
-import { hasRestorePoint, type BackedUpMember } from './member-log.ts';
 import type { RestorePoint } from './names.ts';
 
 /** The pause between listings doubles while they show no progress. */
@@ -15,10 +13,9 @@ const PAUSE_MS_MIN = 1000;
 const PAUSE_MS_MAX = 60_000;
 
 export interface BackupProgressDeps {
-  readonly member: BackedUpMember;
   readonly clock: Clock;
-  readonly stopping: AbortSignal;
-  readonly list: (signal: AbortSignal) => Promise<readonly Generation[]>;
+  /** The end of this member's history, if a listing shows it. Never rejects. */
+  readonly listedEnd: () => Promise<RestorePoint | undefined>;
   /** The end of the backup, while this member writes it. */
   readonly ownEnd: () => RestorePoint | undefined;
 }
@@ -26,8 +23,6 @@ export interface BackupProgressDeps {
 export class BackupProgress implements BackupNeeds {
   readonly #deps: BackupProgressDeps;
   #end: RestorePoint | undefined;
-  /** The generation that a listing has shown to be of this history. Recognising one reads the WAL. */
-  #generation: string | undefined;
   #pauseMs = PAUSE_MS_MIN;
   /** Monotonic time before which no listing begins. Infinity during one. */
   #dueMs = -Infinity;
@@ -48,25 +43,10 @@ export class BackupProgress implements BackupNeeds {
 
   async #refresh(): Promise<void> {
     this.#dueMs = Infinity;
-    // The writer and the self-check report an unreachable destination.
-    const end = await this.#listedEnd().catch(() => undefined);
+    const end = await this.#deps.listedEnd();
     const hasAdvanced = end !== undefined && end.index > (this.#end?.index ?? 0);
     this.#end = end ?? this.#end;
     this.#pauseMs = hasAdvanced ? PAUSE_MS_MIN : Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
     this.#dueMs = this.#deps.clock.monotonicMs() + this.#pauseMs;
-  }
-
-  async #listedEnd(): Promise<RestorePoint | undefined> {
-    const { list, member, stopping } = this.#deps;
-    for (const generation of (await list(stopping)).toReversed()) {
-      const end = lastRestorePoint(generation);
-      if (end === undefined) continue;
-      if (generation.text === this.#generation) return end;
-      if (end.index > member.applied().index) await member.catchUp();
-      if (!(await hasRestorePoint(this.#deps, end))) continue;
-      this.#generation = generation.text;
-      return end;
-    }
-    return undefined;
   }
 }

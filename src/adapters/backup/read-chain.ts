@@ -3,7 +3,7 @@ import { BatchError, BatchReader, type Batch } from './batches.ts';
 import type { Entry } from '#core/gen/raftpb.ts';
 import type { Chain } from './catalog.ts';
 import type { BackupKey } from './key.ts';
-import type { ObjectStore } from './object-store.ts';
+import { ObjectMissing, type ObjectStore } from './object-store.ts';
 import { prefetch } from './prefetch.ts';
 import { readCatalog, type Generation } from './catalog.ts';
 import { SealError, unseal } from './sealed.ts';
@@ -43,6 +43,17 @@ export async function listBackup(
     onProgress?.();
   }
   return readCatalog(objects);
+}
+
+/** Does not rely on the listing. */
+export async function hasObject({ store, signal }: Omit<BackupSource, 'key'>, name: string): Promise<boolean> {
+  try {
+    for await (const _chunk of store.read(name, { signal })) break;
+    return true;
+  } catch (error) {
+    if (error instanceof ObjectMissing) return false;
+    throw error;
+  }
 }
 
 /** The content of an object, by its full name. Throws DamagedObject. */

@@ -1,14 +1,16 @@
 /** Selects the objects that restore a requested revision or point in time. */
 import {
+  byAge,
   chainFrom,
   chainThrough,
-  latestChain,
   newestChain,
+  restorePointsOf,
   type Chain,
   type Generation,
   type StoredSnapshot,
 } from './catalog.ts';
 import { JUMP_TOLERANCE_MS, type Stamp } from './clock-records.ts';
+import { contenders, dismissalAdvice, readHistories, rivalryText, type History } from './histories.ts';
 import { locateTime, type Undecided } from './locate-time.ts';
 import { candidateOf, decide, type Candidate } from './time-rules.ts';
 import { timelineOf, type Segment } from './timeline.ts';
@@ -26,12 +28,23 @@ export class TargetError extends Error {
   override readonly name = 'TargetError';
 }
 
+/** Several open histories hold the target. */
+export class RivalHistories extends TargetError {
+  readonly rivals: readonly History[];
+
+  /** `url` has no credentials. */
+  constructor(rivals: readonly History[], url = 'URL') {
+    super(`${rivalryText(rivals)}: choose one with --generation, or ${dismissalAdvice(url)}`);
+    this.rivals = rivals;
+  }
+}
+
 /** An error message lists at most this many clock segments. */
 const SEGMENTS_SHOWN = 4;
 
 /**
- * The newest state need not be in the highest-numbered generation, which may be a test restore while the cluster itself went on. A revision
- * is taken from the highest-numbered generation that has it. time-rules.ts chooses for a time.
+ * The current history supplies the newest state, and any revision that it has. Those that it has replaced supply earlier
+ * ones. time-rules.ts chooses for a time.
  */
 export function findTarget(generations: readonly Generation[], target: Target): Chain {
   const { generation: wanted = '', revision, timeMs } = target;
@@ -39,15 +52,36 @@ export function findTarget(generations: readonly Generation[], target: Target): 
   if (named.every(({ snapshots }) => snapshots.length === 0)) {
     throw new TargetError(whyNone(generations, named, wanted));
   }
+  const { current, replaced } = historiesFor(generations, target);
+  const rivals = current.filter((history) => mayHold(history, target));
+  if (rivals.length > 1) throw new RivalHistories(rivals);
+  const usable = [...replaced, ...rivals];
   let chain: Chain | undefined;
-  if (revision === undefined && timeMs !== undefined) {
-    chain = findTime(named, timeMs);
-  } else {
-    const chains = named.flatMap((generation) => chainIn(generation, target) ?? []);
-    chain = revision === undefined ? latestChain(chains) : chains.at(-1);
-  }
+  if (revision !== undefined)
+    chain = usable.flatMap((each) => each.generations.flatMap((one) => chainIn(one, target) ?? [])).at(-1);
+  else if (timeMs !== undefined) chain = findTime(usable.flatMap((each) => each.generations).sort(byAge), timeMs);
+  else chain = usable.findLast((each) => each.chain !== undefined)?.chain;
   if (chain !== undefined) return chain;
   throw new TargetError(`the backup does not hold ${textOf(target)}; quorate backups shows what it holds`);
+}
+
+/** Among the generations that the target names. A dismissed history is read only by its name. */
+export function historiesFor(
+  generations: readonly Generation[],
+  { generation: wanted = '' }: Target,
+): Record<'current' | 'replaced', History[]> {
+  const histories = readHistories(generations.filter(({ text }) => text.startsWith(wanted)));
+  const open = contenders(histories);
+  return {
+    current: open.length === 0 && wanted !== '' ? histories.slice(-1) : open,
+    replaced: histories.filter(({ state }) => state === 'replaced'),
+  };
+}
+
+function mayHold({ generations }: History, target: Target): boolean {
+  const { revision, timeMs } = target;
+  if (revision !== undefined) return generations.some((generation) => chainIn(generation, target) !== undefined);
+  return timeMs === undefined || generations.some((generation) => candidateOf(generation, timeMs) !== undefined);
 }
 
 function findTime(generations: readonly Generation[], timeMs: number): Chain | undefined {
@@ -129,7 +163,8 @@ function chainIn(generation: Generation, { revision, timeMs }: Target): Chain | 
 }
 
 function textOf({ revision, timeMs }: Target): string {
-  return revision === undefined ? timeText(timeMs ?? 0) : `revision ${revision}`;
+  if (revision !== undefined) return `revision ${revision}`;
+  return timeMs === undefined ? 'a snapshot of its current history' : timeText(timeMs);
 }
 
 function timeText(timeMs: number): string {
@@ -138,6 +173,5 @@ function timeText(timeMs: number): string {
 
 /** The highest revision in any object, restorable or not. Clients may have seen it. */
 export function highestRevision(generations: readonly Generation[]): number {
-  const ends = generations.flatMap(({ snapshots, logs }) => [...snapshots, ...logs]).map(({ end }) => end.revision);
-  return ends.reduce((highest, revision) => Math.max(highest, revision), 0);
+  return restorePointsOf(...generations).reduce((highest, { revision }) => Math.max(highest, revision), 0);
 }

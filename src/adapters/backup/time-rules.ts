@@ -2,7 +2,7 @@
  * Chooses the generation that `--at-time` restores.
  *
  * Several generations can hold a state for one time: a test restore ran beside its cluster, a deposed leader wrote late,
- * or a clock was set back. Backups record no ancestry, so the choice rests on the stamps in the object names.
+ * or a clock was set back. The choice rests on the stamps in the object names.
  *
  * 1. candidateOf() states what each generation, on its own, says about the time.
  * 2. decide() applies RULES from top to bottom, until one takes a candidate or refuses the time.
@@ -11,10 +11,11 @@
  * docs/internals/formats.md has the same table.
  */
 import { assert, unreachable } from '#core/base/assert.ts';
-import { chainFrom, chainThrough, continues, newestOf, type Chain, type Generation } from './catalog.ts';
+import { chainFrom, chainThrough, type Chain, type Generation } from './catalog.ts';
 import type { Stamp } from './clock-records.ts';
 import { IDLE_MS_MAX, locateTime, type Located, type Undecided } from './locate-time.ts';
 import { haveSameCluster } from './names.ts';
+import { continues, newestOf } from './stamp-order.ts';
 import { lastTimeMs, timelineOf, type Timeline } from './timeline.ts';
 
 /** A generation's state at the time. */

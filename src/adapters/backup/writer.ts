@@ -10,6 +10,7 @@
  * deletion needs the monotonic clock's evidence (ages.ts).
  */
 import { randomBytes } from 'node:crypto';
+import { codeOf } from '#core/base/thrown.ts';
 import type { Entry } from '#core/gen/raftpb.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
@@ -23,7 +24,8 @@ import type { RestorableState } from './inspection.ts';
 import { BackupLag } from './lag.ts';
 import { batchesOnDisk, type BackedUpMember } from './member-log.ts';
 import { generationText, objectText, type RestorePoint } from './names.ts';
-import { originText, type Origin } from './origin.ts';
+import { originText } from './origin.ts';
+import { OwnHistory, WriteRefusal, type LocalLineage } from './own-history.ts';
 import { writerRecordText } from './writer-record.ts';
 import { PositionFinder, type BackupPosition } from './position.ts';
 import { BackupProgress } from './progress.ts';
@@ -50,15 +52,12 @@ export interface BackupWriterDeps {
   /** keyId() of the archive's encryption key. */
   readonly keyId: string;
   readonly archive: Archive;
-  /** A listing on which no write follows. Default: the archive's. */
-  readonly peek?: Archive['list'];
   readonly member: BackedUpMember;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Set if this member's data was restored. */
-  readonly origin?: Origin | undefined;
-  /** Generates the random part of a new generation's tag: 4 hexadecimal digits. */
-  readonly randomTag?: () => string;
+  readonly lineage: LocalLineage;
+  /** Generates the hexadecimal digits of new tags and history IDs. */
+  readonly randomHex?: (digits: number) => string;
 }
 
 /** A log below this size does not trigger an early snapshot, however small the database is. */
@@ -69,6 +68,8 @@ const RELIST_MS = 60_000;
 const STOP_MS = 400;
 /** Retry interval while shutdown waits for the backup. */
 const FINISH_RETRY_MS = 200;
+/** Only the history record creates a generation's folder. If that vanishes, its volume may be unmounted. */
+const WITHIN_GENERATION = { needsFolder: true };
 
 export class BackupWriter {
   readonly #deps: BackupWriterDeps;
@@ -98,19 +99,22 @@ export class BackupWriter {
   readonly #damaged: string[] = [];
   #isListingIncomplete = false;
   readonly progress: BackupProgress;
+  readonly history: OwnHistory;
+  /** Why this member, as the leader, does not write. */
+  refusal: WriteRefusal | undefined;
   /** Counters since the process started. */
   readonly totals = { failures: 0, bytes: 0, snapshots: 0, clockJumps: 0, damagedObjects: 0, losses: 0 };
 
   constructor(deps: BackupWriterDeps) {
-    const { clock, logger, settings, randomTag = () => randomBytes(2).toString('hex') } = deps;
+    const { clock, logger, settings, randomHex = (digits) => randomBytes(digits / 2).toString('hex') } = deps;
     this.#deps = deps;
     this.#recent = new RecentEntries(deps.member.bufferBytesMax);
-    this.#finder = new PositionFinder({ ...deps, randomTag, stopping: this.#stopping.signal });
-    const list = deps.peek ?? ((signal) => deps.archive.list(signal));
+    const stopping = this.#stopping.signal;
+    this.history = new OwnHistory({ ...deps, randomHex, stopping });
+    this.#finder = new PositionFinder({ ...deps, randomHex, history: this.history });
     this.progress = new BackupProgress({
-      ...deps,
-      list,
-      stopping: this.#stopping.signal,
+      clock,
+      listedEnd: async () => (await this.history.observe()).end,
       ownEnd: () => this.#position?.end,
     });
     const attempts = new Attempts({
@@ -264,21 +268,20 @@ export class BackupWriter {
   }
 
   async #write(): Promise<void> {
-    const { archive, member, clock } = this.#deps;
+    const { member, clock } = this.#deps;
     this.#finder.sample();
+    if (!this.#isStopped) this.history.poll();
     if (member.leaderCommitIndex === undefined) this.#lag.follow();
     else this.#lag.lead(clock.monotonicMs());
     if (!member.isLeading) {
       this.#position = undefined;
+      this.refusal = undefined;
       this.#isListingIncomplete = false;
       this.#recent.pause();
       return;
     }
     const { term } = member.applied();
-    if (this.#position?.term !== term) {
-      this.#position = undefined;
-      this.#position = await this.#finder.find(await archive.list(this.#stopping.signal), term);
-    }
+    if (this.#position?.term !== term) await this.#findPosition(term);
     const position = this.#position;
     if (position === undefined) return;
     try {
@@ -288,6 +291,17 @@ export class BackupWriter {
       this.#backgroundTasks ??= this.#runBackgroundTasks(position).finally(() => {
         this.#backgroundTasks = undefined;
       });
+    }
+  }
+
+  async #findPosition(term: number): Promise<void> {
+    this.#position = undefined;
+    try {
+      this.#position = await this.#finder.find(await this.#deps.archive.list(this.#stopping.signal), term);
+      this.refusal = undefined;
+    } catch (error) {
+      this.refusal = error instanceof WriteRefusal ? error : undefined;
+      throw error;
     }
   }
 
@@ -386,9 +400,9 @@ export class BackupWriter {
       snapshot.failures = 0;
     }
     if (log.failures + snapshot.failures > 0) return;
-    const { origin, member } = this.#deps;
+    const { lineage, member } = this.#deps;
     const lacksRecord =
-      (origin !== undefined && !position.hasOrigin) || (!position.hasWriter && member.writerId !== undefined);
+      (lineage.origin !== undefined && !position.hasOrigin) || (!position.hasWriter && member.writerId !== undefined);
     if (lacksRecord && position.base !== undefined)
       await this.#whenDue(this.#tasks.origin, 0, () => this.#recordSource(position));
     if (clock.monotonicMs() - this.#stampedMs < mergeMs) idle.failures = 0;
@@ -464,14 +478,20 @@ export class BackupWriter {
   }
 
   async #recordSource(position: BackupPosition): Promise<void> {
-    const { origin, member, archive } = this.#deps;
+    const { lineage, member, archive } = this.#deps;
+    const { origin } = lineage;
     const { generation, term } = position;
     if (origin !== undefined && !position.hasOrigin)
-      await archive.write(`${generationText(generation)}/${originText(origin)}`, [], this.#stopping.signal);
+      await archive.write(
+        `${generationText(generation)}/${originText(origin)}`,
+        [],
+        this.#stopping.signal,
+        WITHIN_GENERATION,
+      );
     position.hasOrigin = true;
     const memberId = member.writerId?.toString(16);
     if (memberId === undefined) return;
-    await archive.write(writerRecordText(generation, { term, memberId }), [], this.#stopping.signal);
+    await archive.write(writerRecordText(generation, { term, memberId }), [], this.#stopping.signal, WITHIN_GENERATION);
     position.hasWriter = true;
   }
 
@@ -484,7 +504,7 @@ export class BackupWriter {
   async #removeOld(position: BackupPosition): Promise<void> {
     const { archive, clock, settings, logger } = this.#deps;
     const { keepMs, keepSnapshots } = settings;
-    const { generation, base, end, endSeenMs, lastLog } = position;
+    const { generation, base, end, endSeenMs, lastLog, record } = position;
     const writtenTo = base === undefined ? 0 : (end?.index ?? 0);
     const rules = {
       nowMs: clock.wallMs(),
@@ -493,9 +513,9 @@ export class BackupWriter {
       observed: end && { index: end.index, agoMs: clock.monotonicMs() - endSeenMs, term: position.term },
       restorableTo: writtenTo,
       damaged: this.#damaged,
-      written: [base?.name, lastLog].filter((name) => name !== undefined),
+      written: [base?.name, lastLog, record].filter((name) => name !== undefined),
     };
-    const { removed, restorableTo, unlisted, damaged } = await archive.removeOld(
+    const { removed, restorableTo, unlisted, damaged, isGone } = await archive.removeOld(
       generation,
       rules,
       this.#stopping.signal,
@@ -503,10 +523,16 @@ export class BackupWriter {
     if (removed > 0) logger.info('removed old parts of the backup', { objects: removed });
     this.#noteListing(unlisted);
     if (damaged !== undefined) this.#noteDamage(position, damaged, 'an object');
-    if (unlisted !== undefined || restorableTo >= writtenTo) return;
-    position.base = undefined;
-    this.totals.losses++;
-    logger.warn('objects of the backup are missing: writing a new snapshot', { writtenTo, restorableTo });
+    if (unlisted !== undefined) return;
+    if (isGone === true) {
+      // The next position is refused, unless an earlier generation of the history is left.
+      if (this.#position === position) this.#position = undefined;
+      this.totals.losses++;
+    } else if (restorableTo < writtenTo) {
+      position.base = undefined;
+      this.totals.losses++;
+      logger.warn('objects of the backup are missing: writing a new snapshot', { writtenTo, restorableTo });
+    } else if (base !== undefined) await this.history.spendPermit();
   }
 
   #noteListing(unlisted: string | undefined): void {
@@ -552,7 +578,12 @@ export class BackupWriter {
     const { archive, clock, member } = this.#deps;
     // `content` may read the WAL. Also, a backup that is ahead of the WAL would make this disk look rolled back.
     await member.untilDurable(endIndex, this.#stopping.signal);
-    const bytes = await archive.write(name, content, this.#stopping.signal);
+    const bytes = await archive
+      .write(name, content, this.#stopping.signal, WITHIN_GENERATION)
+      .catch((error: unknown) => {
+        if (codeOf(error) === 'ENOENT') this.checkListingSoon();
+        throw error;
+      });
     this.totals.bytes += bytes;
     this.#stampedMs = clock.monotonicMs();
     return bytes;

@@ -10,6 +10,9 @@ export interface BackupConfig {
   readonly to: string;
   /** Empty if the backup is not encrypted. */
   readonly keyFile: string;
+  /** As in RestoreFromConfig. */
+  readonly earlierKeyFiles?: readonly string[];
+  readonly keepLocalData?: boolean;
   readonly intervalMs: number;
   readonly snapshotMs: number;
   /** Infinity: nothing expires by age. */
@@ -46,6 +49,8 @@ export function readBackupConfig(values: OptionValues): BackupConfig | undefined
   return {
     to,
     keyFile: values.get('backup-key-file'),
+    earlierKeyFiles: values.get('restore-key-files'),
+    keepLocalData: values.get('restore-keep-local-data'),
     intervalMs: atLeast(values, 'backup-interval', INTERVAL_MS_MIN, '100ms'),
     snapshotMs: atLeast(values, 'backup-snapshot-interval', SNAPSHOT_MS_MIN, '1m'),
     keepMs: lacksKeepUnit(values) ? Infinity : atLeast(values, 'backup-keep', 0, '0'),

@@ -1,6 +1,8 @@
 /** Metrics of the continuous backup. Registered only if a backup is configured. */
 import type { MetricRegistry } from './metric-registry.ts';
 
+const GAPS_MAX = 10;
+
 export interface BackupState {
   readonly isWriting: boolean;
   readonly behindSeconds: number;
@@ -15,14 +17,25 @@ export interface BackupState {
 export function registerBackupIdentity(
   registry: MetricRegistry,
   keyId: string,
-  seen: { readonly latestGeneration: string | undefined },
+  seen: {
+    readonly latestGeneration: string | undefined;
+    readonly gaps: readonly { readonly first: number; readonly last: number }[];
+  },
 ): void {
   const info = registry.gauges(
     'quorate_backup_info',
     "The ID of this member's backup key, and the generation that a restore from its destination would choose.",
     ['key', 'generation'],
   );
+  const gaps = registry.gauges(
+    'quorate_backup_gap_revisions',
+    'The number of revisions that cannot be restored, for each of the newest gaps in the backup.',
+    ['first', 'last'],
+  );
   registry.onExpose(() => {
+    gaps.clear();
+    for (const { first, last } of seen.gaps.slice(-GAPS_MAX))
+      gaps.with(String(first), String(last)).set(last - first + 1);
     info.clear();
     info.with(keyId, seen.latestGeneration ?? '').set(1);
   });

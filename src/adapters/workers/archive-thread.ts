@@ -10,6 +10,7 @@ import type { Archive, Content } from '../backup/archive.ts';
 import type { MergePeriods, MergeResult, Remains, RemovalRules } from '../backup/housekeeping.ts';
 import type { Inspection, RestorableState } from '../backup/inspection.ts';
 import type { GenerationName } from '../backup/names.ts';
+import type { CreateOptions } from '../backup/object-store.ts';
 import type { ArchiveApi, ArchiveTask } from './archive-worker.ts';
 import type { Generation } from '../backup/catalog.ts';
 
@@ -39,11 +40,19 @@ export class ArchiveThread implements Archive {
     return (await this.#call({ kind: 'list' }, [], signal)) as Generation[];
   }
 
-  async write(name: string, content: Content, signal: AbortSignal): Promise<number> {
+  async write(name: string, content: Content, signal: AbortSignal, options?: CreateOptions): Promise<number> {
     const isStream = Symbol.asyncIterator in content;
     const sent = isStream ? ReadableStream.from<Uint8Array>(content) : content;
     const moved = isStream ? [sent as ReadableStream] : content.map(({ buffer }) => buffer as ArrayBuffer);
-    return (await this.#call({ kind: 'write', name, content: sent }, moved, signal)) as number;
+    return (await this.#call({ kind: 'write', name, content: sent, options }, moved, signal)) as number;
+  }
+
+  async has(name: string, signal: AbortSignal): Promise<boolean> {
+    return (await this.#call({ kind: 'has', name }, [], signal)) as boolean;
+  }
+
+  async remove(name: string, signal: AbortSignal): Promise<void> {
+    await this.#call({ kind: 'remove', name }, [], signal);
   }
 
   async removeOld(own: GenerationName, rules: RemovalRules, signal: AbortSignal): Promise<Remains> {

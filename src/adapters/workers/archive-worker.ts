@@ -6,6 +6,7 @@ import type { MergePeriods, RemovalRules } from '../backup/housekeeping.ts';
 import type { RestorableState } from '../backup/inspection.ts';
 import type { BackupKey } from '../backup/key.ts';
 import type { GenerationName } from '../backup/names.ts';
+import type { CreateOptions } from '../backup/object-store.ts';
 import { storeOpener } from '../backup/open-store.ts';
 import { NodeClock } from '../platform/node-clock.ts';
 import { serveCalls } from '../platform/worker-server.ts';
@@ -23,7 +24,9 @@ export interface ArchiveApi {
         readonly kind: 'write';
         readonly name: string;
         readonly content: readonly Uint8Array[] | ReadableStream<Uint8Array>;
+        readonly options: CreateOptions | undefined;
       }
+    | { readonly kind: 'has' | 'remove'; readonly name: string }
     | { readonly kind: 'inspect'; readonly written: RestorableState | undefined }
     | { readonly kind: 'remove old'; readonly own: GenerationName; readonly rules: RemovalRules }
     | { readonly kind: 'merge'; readonly own: GenerationName; readonly rules: MergePeriods };
@@ -42,7 +45,11 @@ serveCalls<ArchiveApi>((call, { signal }) => {
     case 'list':
       return archive.list(signal);
     case 'write':
-      return archive.write(call.name, call.content, signal);
+      return archive.write(call.name, call.content, signal, call.options);
+    case 'has':
+      return archive.has(call.name, signal);
+    case 'remove':
+      return archive.remove(call.name, signal);
     case 'remove old':
       return archive.removeOld(call.own, call.rules, signal);
     case 'merge':

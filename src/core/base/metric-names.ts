@@ -37,6 +37,7 @@ export const METRIC_NAMES = [
   'quorate_backup_behind_seconds',
   'quorate_backup_damaged_objects_total',
   'quorate_backup_failures_total',
+  'quorate_backup_gap_revisions',
   'quorate_backup_info',
   'quorate_backup_interval_seconds',
   'quorate_backup_is_writer',

@@ -10,7 +10,6 @@ import type { Cluster } from '#core/membership/cluster.ts';
 import type { Member } from '#core/membership/member.ts';
 import type { PeerCalls } from '#server/peers/peer-transport.ts';
 import { membersIn } from '#server/raft/members-in-log.ts';
-import { ALL } from './directory/markers.ts';
 import { forceNewCluster, membersAfter } from '#server/raft/forced-cluster.ts';
 import { rehearse } from '#server/raft/rehearsal.ts';
 import { appendSynced, type LogDeps, type OpenedLog } from './open-log.ts';
@@ -76,7 +75,7 @@ export function noteForced({ directory, config, options: { logger } }: LogDeps):
     return logger.warn('--force-new-cluster was carried out by an earlier start, and does nothing now: leave it out');
   }
   // Before the marker, so that a crash in between repeats both.
-  directory.write('superseded', ALL);
+  directory.chooseOverBackup();
   directory.write('forced', true);
 }
 

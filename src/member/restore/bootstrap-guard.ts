@@ -1,11 +1,11 @@
 /**
  * Keeps members that have all lost their disks from bootstrapping an empty cluster beside their backup. Clients would see
- * an empty store, and it would become the backup's newest state. backup/shadowing.ts detects the cases that this misses.
+ * an empty store. If the backup cannot be read, the empty cluster begins a history beside the earlier one, and replaces nothing.
  */
-import { lastRestorePoint, type Generation } from '#adapters/backup/catalog.ts';
+import type { Generation } from '#adapters/backup/catalog.ts';
+import { holdsData, readHistories, stateText } from '#adapters/backup/histories.ts';
 import { hasClusterTag } from '#adapters/backup/lineage.ts';
 import { redactUrl } from '#core/base/redact-url.ts';
-import { stateText } from '#adapters/backup/shadowing.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { PlannedCluster } from '../bootstrap/planned-cluster.ts';
 import type { Logger } from '#core/ports/logger.ts';
@@ -28,15 +28,14 @@ export async function checkBackupUnused(
     });
     return [];
   });
-  const used = generations.findLast(
-    (generation) => hasClusterTag(generation, cluster.id) && (lastRestorePoint(generation)?.revision ?? 0) > 1,
+  const used = readHistories(generations).findLast(
+    (history) => history.state !== 'dismissed' && holdsData(history) && hasClusterTag(history.newest, cluster.id),
   );
-  const end = used && lastRestorePoint(used);
   // The peers are asked last. The other initial members may have started and written during the listing.
-  if (used === undefined || end === undefined || (await cluster.isRunning())) return;
+  if (used === undefined || (await cluster.isRunning())) return;
   const waysOut = [
-    `generation ${used.text} has this cluster's ID and ${stateText(end)}. Restore it with \`quorate restore\``,
-    'to start an empty cluster, choose another --backup-to, or another --initial-cluster-token, which lets that generation expire',
+    `generation ${used.newest.text} has this cluster's ID and ${stateText(used.end)}. Restore it with \`quorate restore\``,
+    'to start an empty cluster, choose another --backup-to, or another --initial-cluster-token',
     ...(cluster.hasPeers
       ? ['if other members have their data, start them, and use --initial-cluster-state=existing']
       : []),

@@ -1,13 +1,15 @@
 /**
- * `--restore-from` for a sole member without data: it restores the backup's newest state, or refuses to start. Only an absent backup permits
- * a bootstrap, because an empty cluster would become the backup's newest generation. member/stale-data-check.ts covers a member with data.
+ * `--restore-from` for a sole member without data: it restores the backup's newest state, or refuses to start. Only a destination that
+ * exists and is empty permits a bootstrap. wiring/stale-data-check.ts covers a member with data.
  */
+import { fileURLToPath } from 'node:url';
 import type { Generation } from '#adapters/backup/catalog.ts';
-import { keyId, parseBackupKey, type BackupKey } from '#adapters/backup/key.ts';
+import { contenders, dismissalAdvice, readHistories, rivalryText } from '#adapters/backup/histories.ts';
+import { keyId, NO_KEY, parseBackupKey, type BackupKey } from '#adapters/backup/key.ts';
 import { supersede } from '#adapters/backup/lineage.ts';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { redactUrl } from '#core/base/redact-url.ts';
-import { findShadowing, shadowingText } from '#adapters/backup/shadowing.ts';
+import { shellWord } from '#core/base/shell-word.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { IncompleteBackup, restoreBackup, type RestoreBackupOptions, type Restored } from './restore-backup.ts';
 import { removeUnfinished } from './restore.ts';
@@ -15,7 +17,7 @@ import type { RestoreFromConfig } from '#adapters/config/backup-config.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { clearMemberDir } from './clear-member-dir.ts';
 import { freeName } from '../migrate/etcd-aside.ts';
-import { listWithin } from './list-within.ts';
+import { listWithin, MissingFolder } from './list-within.ts';
 import { readGivenFile } from '#adapters/platform/given-files.ts';
 import type { DirectoryAccess } from '#core/ports/directory-access.ts';
 import type { Member } from '#core/membership/member.ts';
@@ -24,8 +26,6 @@ import type { Logger } from '#core/ports/logger.ts';
 import { removeRestoreWork } from './restore-work.ts';
 
 const LIST_TIMEOUT_MS = 60_000;
-/** In --restore-key-files: accept an unencrypted generation. */
-const NO_KEY = 'none';
 
 /** The step `restore` of a start. It leaves the data in etcd's layout. `leaveMember`: see StartLock. */
 export async function restoreAtStart(
@@ -37,12 +37,16 @@ export async function restoreAtStart(
   signal?: AbortSignal,
 ): Promise<void> {
   const url = redactUrl(from.url);
-  const generations = await listWithin(from.url, LIST_TIMEOUT_MS, signal).catch((error: unknown) => {
-    throw new Error(`${config.dataDir} has no data, and the backup at ${url} cannot be listed: ${messageOf(error)}`, {
-      cause: error,
-    });
-  });
-  if (generations.length === 0) {
+  const generations = await listWithin(from.url, LIST_TIMEOUT_MS, signal, { needsFolder: true }).catch(
+    (error: unknown) => {
+      if (error instanceof MissingFolder) throw missingFolderError(config.dataDir, from.url);
+      throw new Error(`${config.dataDir} has no data, and the backup at ${url} cannot be listed: ${messageOf(error)}`, {
+        cause: error,
+      });
+    },
+  );
+  const histories = readHistories(generations);
+  if (histories.length === 0) {
     logger.warn('there is nothing to restore in the backup yet: beginning without data', { from: url });
     return;
   }
@@ -52,13 +56,9 @@ export async function restoreAtStart(
         'Check that the store lists all objects; to start with an empty cluster, use an empty backup destination',
     );
   }
-  const shadowing = findShadowing(generations);
-  if (shadowing !== undefined) {
-    logger.warn('restoring a generation that began empty, although an earlier one holds data', {
-      problem: shadowingText(shadowing),
-      'to-get-that-data': `quorate restore --generation=${shadowing.shadowed.generation.text}`,
-    });
-  }
+  const rivals = contenders(histories);
+  if (rivals.length > 1)
+    throw new Error(`${config.dataDir} has no data, and ${rivalryText(rivals)}: ${dismissalAdvice(url)}`);
   const startMs = performance.now();
   logger.info('there are no data: restoring them from the backup', { from: url });
   await leaveMember();
@@ -70,6 +70,14 @@ export async function restoreAtStart(
   } catch (error) {
     throw error instanceof IncompleteBackup ? incompleteError(error, url) : error;
   }
+}
+
+function missingFolderError(dataDir: string, url: string): Error {
+  const folder = fileURLToPath(url);
+  return new Error(
+    `${dataDir} has no data, and the backup's folder ${folder} does not exist: mount its volume. ` +
+      `To begin with an empty cluster, run \`mkdir ${shellWord(folder)}\` as the member's user`,
+  );
 }
 
 export function removeInterrupted(config: ServerConfig): void {
@@ -89,6 +97,7 @@ async function restoreNewest(
   try {
     return await restoreBackup({
       store,
+      url: from.url,
       key: undefined,
       keyFor,
       target: {},

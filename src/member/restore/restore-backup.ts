@@ -1,7 +1,6 @@
 /** `quorate restore`: point-in-time restore of a backup into a new data directory. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { originOf } from '#adapters/backup/branches.ts';
 import type { Chain, Generation } from '#adapters/backup/catalog.ts';
 import { keyId, type BackupKey } from '#adapters/backup/key.ts';
 import { ObjectMissing, type ObjectStore } from '#adapters/backup/object-store.ts';
@@ -13,12 +12,12 @@ import {
   readObject,
   type BackupSource,
 } from '#adapters/backup/read-chain.ts';
-import { findShadowing, type Shadowing } from '#adapters/backup/shadowing.ts';
 import { clockWarnings, highestRevision, otherChoices, type Target } from '#adapters/backup/target.ts';
 import { type Member, decodeMember } from '#core/membership/member.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import type { DirectoryAccess, LoggedEntry } from '#core/ports/directory-access.ts';
-import { planRestore, type Shortfall } from './restore-plan.ts';
+import { ancestryOf } from './ancestry.ts';
+import { planRestore, refuseFuture, type Shortfall } from './restore-plan.ts';
 import { BACKUP_WORK } from './restore-work.ts';
 import { inEmptyDirectory, restore, type RestoreOptions } from './restore.ts';
 import { getUint64BE } from '#core/base/bytes.ts';
@@ -39,6 +38,8 @@ export interface RestoreBackupOptions extends Omit<
   'file' | 'skipHashCheck' | 'bumpRevision' | 'markers'
 > {
   readonly store: ObjectStore;
+  /** The store's. The restored member does not write its backup there while that lacks what was restored. */
+  readonly url?: string | undefined;
   readonly key: BackupKey | undefined;
   readonly target: Target;
   /** Do not bump the revision. For inspecting data only: clients of the old cluster would not notice the rollback. */
@@ -48,10 +49,8 @@ export interface RestoreBackupOptions extends Omit<
   readonly access: DirectoryAccess;
   /** Chooses the key for a generation, in place of `key`. Throws if there is none. */
   readonly keyFor?: (generation: Generation) => BackupKey | undefined;
-  /** For which causes an older state than the requested one is restored, with a warning. Default: `missing` only. */
+  /** For which causes an older state than the requested one is restored, with a warning. Default: none. */
   readonly tolerated?: readonly Shortfall['cause'][];
-  /** Called before the download if the chosen generation began empty beside an earlier one with data. Throws to refuse. */
-  readonly onShadowing?: (shadowing: Shadowing) => void;
   /** Sees the objects of each attempt before they are read. Rejects to refuse. */
   readonly beforeDownload?: (chain: Chain) => Promise<void>;
   /** Sees the voters of the restored state before the data directory changes. Throws to refuse. */
@@ -139,23 +138,25 @@ async function restoreOnce(
   damaged: ReadonlyMap<string, string>,
   isRelisted: boolean,
 ): Promise<Restored> {
-  const { store, target, exact, tolerated = ['missing'], signal = new AbortController().signal } = options;
+  const { store, target, exact, tolerated = [], signal = new AbortController().signal } = options;
   signal.throwIfAborted();
   const generations = await listBackup({ store, signal });
+  refuseFuture(generations, target, Date.now());
   const { chain, shortfall } = planRestore(generations, target, damaged);
   if (shortfall?.cause === 'missing' && !isRelisted) throw new UnconfirmedGap();
   if (chain === undefined || (shortfall !== undefined && !tolerated.includes(shortfall.cause))) {
     throw new IncompleteBackup(shortfall?.text ?? '', chain && stateOf(chain, target));
   }
-  const shadowing = findShadowing(generations.filter(({ text }) => text.startsWith(target.generation ?? '')));
-  if (shadowing?.newest.generation.text === chain.generation.text) options.onShadowing?.(shadowing);
   const key = keyOfGeneration(chain.generation, options);
   await options.beforeDownload?.(chain);
   const { file, hasHash, revision, timeMs, voters } = await assemble(options, { store, key, signal }, chain, work);
   options.checkVoters?.(voters);
   const highest = Math.max(revision, highestRevision(generations), options.revisionSeen ?? 0);
   const bumpRevision = exact ? 0 : highest - revision + REVISIONS_AHEAD;
-  const markers = { ...options.markersFor?.(generations), origin: originOf(generations, chain.generation, revision) };
+  const markers = {
+    ...options.markersFor?.(generations),
+    ...ancestryOf(generations, chain.generation, revision, options.url),
+  };
   await restore({ ...options, file, skipHashCheck: !hasHash, bumpRevision, markers, isLocked: true });
   const others = otherChoices(generations, target, chain).map((other) => stateOf(other, target));
   const warnings = [...damaged.values()].map((problem) => `${problem}; restored from ${chain.snapshot.name} instead`);

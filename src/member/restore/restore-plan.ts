@@ -1,13 +1,17 @@
 /** Chooses the objects that a restore reads, avoids damaged ones, and detects when they fall short of the requested state. */
 import {
   chainFrom,
-  lastRestorePoint,
-  newestOf,
+  restorePointsOf,
   type Chain,
   type Generation,
   type StoredSnapshot,
 } from '#adapters/backup/catalog.ts';
-import { TargetError, findTarget, type Target } from '#adapters/backup/target.ts';
+import { JUMP_TOLERANCE_MS } from '#adapters/backup/clock-records.ts';
+import { gapsOf, unreachableEnd } from '#adapters/backup/gaps.ts';
+import { historyOf, readHistories } from '#adapters/backup/histories.ts';
+import { TargetError, findTarget, historiesFor, type Target } from '#adapters/backup/target.ts';
+import type { TimeCut } from '#adapters/backup/time-cut.ts';
+import { candidateOf } from '#adapters/backup/time-rules.ts';
 
 export interface RestorePlan {
   /** undefined: every snapshot that precedes the target is damaged. */
@@ -45,6 +49,15 @@ export function planRestore(
   return { chain: findIfHeld(own, target) ?? findIfHeld(intact, target), shortfall: { cause: 'damaged', text } };
 }
 
+/** A mistaken time zone would restore the very state that the operator wants to undo. A writer's clock may have been ahead. */
+export function refuseFuture(generations: readonly Generation[], { timeMs = 0 }: Target, nowMs: number): void {
+  const isBeyond = (seenMs: number): boolean => timeMs > seenMs + JUMP_TOLERANCE_MS;
+  if (!isBeyond(nowMs) || !restorePointsOf(...generations).every((point) => isBeyond(point.timeMs))) return;
+  throw new TargetError(
+    `--at-time ${new Date(timeMs).toISOString()} is in the future: check the date and the time zone, or omit it for the newest state`,
+  );
+}
+
 /** A chain of intact objects to the same state. It keeps the cut of `wanted`, because the damaged objects' times are still valid. */
 function detourTo(wanted: Chain, intact: Generation): Chain | undefined {
   const snapshot = intact.snapshots.findLast(({ end }) => end.index <= wanted.snapshot.end.index);
@@ -67,22 +80,22 @@ function findIfHeld(generations: readonly Generation[], target: Target): Chain |
 
 /** Detects log objects that are newer than `chain` but unreachable: they follow a gap, or their generation has no snapshot. */
 function missingNewest(generations: readonly Generation[], target: Target, chain: Chain): Shortfall | undefined {
-  if (chain.cut !== undefined && chain.end.index < chain.cut.limitIndex) {
+  if (chain.cut !== undefined && (chain.end.index < chain.cut.limitIndex || liesInGap(generations, chain, chain.cut))) {
     const text = `generation ${chain.generation.text} has a gap after revision ${chain.end.revision}, which may have held writes before that time`;
     return { cause: 'missing', text };
   }
   if (target.revision !== undefined || target.timeMs !== undefined) return undefined;
-  const written = generations
-    .filter(({ text }) => text.startsWith(target.generation ?? ''))
-    .flatMap((generation) => {
-      const end = lastRestorePoint(generation);
-      return end === undefined ? [] : { generation, end };
-    });
-  const { generation, end } = newestOf(written) ?? chain;
-  if (generation.text === chain.generation.text && end.index <= chain.end.index) return undefined;
-  const problem = generation.snapshots.length === 0 ? 'no snapshot' : 'a gap before them';
-  return {
-    cause: 'missing',
-    text: `generation ${generation.text} has log objects up to revision ${end.revision}, but ${problem}`,
-  };
+  const [text] = historiesFor(generations, target).current.flatMap((history) => unreachableEnd(history) ?? []);
+  return text === undefined ? undefined : { cause: 'missing', text };
+}
+
+/** Whether the time is after the end of the chain's generation, and the next one of its history lacks the following write. */
+function liesInGap(
+  generations: readonly Generation[],
+  { generation, end }: Chain,
+  { targetMs, knownMs }: TimeCut,
+): boolean {
+  if (targetMs === knownMs || candidateOf(generation, targetMs)?.endsBefore !== true) return false;
+  const history = historyOf(readHistories(generations), generation);
+  return history !== undefined && gapsOf(history).some(({ first }) => first === end.revision + 1);
 }

@@ -12,6 +12,7 @@ import type { MemberState } from '../bootstrap/member-state.ts';
 export async function completeRestore({ directory, isRestored, hardState }: MemberState): Promise<void> {
   removeRestoreWork(directory.dataDir);
   if (!isRestored || hardState.term > BOOTSTRAP_TERM) return;
+  if (directory.read('backupHistory') === undefined) directory.write('backupHistory', { began: 'restored' });
   const automatic = directory.read('automaticRestore');
   if (automatic === undefined) directory.write('superseded', ALL);
   else if (automatic.importCopy !== undefined) await removeOriginal(directory.dataDir, automatic.importCopy);

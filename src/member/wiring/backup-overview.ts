@@ -1,5 +1,6 @@
 /** The dashboard's summary of the backup. */
-import { latestChain, newestChain, type Generation } from '#adapters/backup/catalog.ts';
+import type { Generation } from '#adapters/backup/catalog.ts';
+import { newestRestorable, readHistories } from '#adapters/backup/histories.ts';
 import { abortable } from '#server/sleep.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
@@ -70,7 +71,7 @@ export class BackupOverview {
 }
 
 function viewOf(generations: readonly Generation[]): BackupsView {
-  const latest = latestChain(generations.flatMap((generation) => newestChain(generation) ?? []));
+  const latest = newestRestorable(readHistories(generations));
   const newest = latest?.end;
   // Not sorted by time, which a clock jump would reorder.
   const others = generations.filter((generation) => generation !== latest?.generation);

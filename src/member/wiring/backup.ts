@@ -3,18 +3,15 @@ import { stat } from 'node:fs/promises';
 import type { Archive } from '#adapters/backup/archive.ts';
 import type { BackupCheck } from '#adapters/backup/backup-check.ts';
 import type { BackedUpMember } from '#adapters/backup/member-log.ts';
-import type { Origin } from '#adapters/backup/origin.ts';
 import type { BackupWriter } from '#adapters/backup/writer.ts';
 import { redactUrl } from '#core/base/redact-url.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { RootLogger } from '#adapters/observability/logger.ts';
 import type { MetricRegistry } from '#adapters/observability/metric-registry.ts';
 import { readGivenFile } from '#adapters/platform/given-files.ts';
-import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { Scope } from '#server/scope.ts';
-import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
 import type { ListBackup } from './backup-overview.ts';
 import type { StaleDataCheck } from './stale-data-check.ts';
 
@@ -28,7 +25,7 @@ export interface BackupDeps {
   readonly clock: Clock;
   readonly logger: RootLogger;
   readonly registry: MetricRegistry;
-  readonly staleCheck?: StaleDataCheck | undefined;
+  readonly staleCheck?: Pick<StaleDataCheck, 'beforeWriting'> | undefined;
 }
 
 export interface OpenedBackup {
@@ -63,6 +60,7 @@ export async function openBackup(
   const { ArchiveThread } = await import('#adapters/workers/archive-thread.ts');
   const { keyId, parseEncryptionKey } = await import('#adapters/backup/key.ts');
   const { registerBackupIdentity, registerBackupMetrics } = await import('#adapters/observability/backup-metrics.ts');
+  const { localLineage } = await import('./local-lineage.ts');
   const key = backup.keyFile === '' ? undefined : parseEncryptionKey(backup.keyFile, readGivenFile(backup.keyFile));
   // Start the thread before any client is served, rather than when this member becomes the leader.
   const archive = scope.own(await ArchiveThread.open({ url: backup.to, key }, scope.signal));
@@ -74,9 +72,8 @@ export async function openBackup(
     const writer = new Writer({
       settings: { ...backup, mergeMs: HOUR_MS, finishMs: finishBackupMs(config) },
       keyId: id,
-      origin: readOrigin(config),
-      archive: staleCheck === undefined ? archive : withCheckedListing(archive, staleCheck),
-      peek: (signal) => archive.list(signal),
+      lineage: localLineage(config, backup, staleCheck),
+      archive,
       member,
       clock,
       logger: writerLogger,
@@ -102,30 +99,6 @@ export async function openBackup(
       return check;
     },
   };
-}
-
-function readOrigin(config: ServerConfig): Origin | undefined {
-  try {
-    return new DataDirectory(new NodeFileSystem(), config).read('origin');
-  } catch {
-    // The start has reported an unreadable marker. Without it, a recovery orders the branches by time.
-    return undefined;
-  }
-}
-
-/** The writer lists the backup before it writes, so a rejected listing keeps stale data out of the backup. */
-function withCheckedListing(archive: Archive, check: StaleDataCheck): Archive {
-  const list: Archive['list'] = async (signal) => {
-    const generations = await archive.list(signal);
-    await check.onWriterListing(generations);
-    return generations;
-  };
-  return new Proxy(archive, {
-    get: (target, name): unknown => {
-      const value: unknown = name === 'list' ? list : Reflect.get(target, name);
-      return typeof value === 'function' ? value.bind(target) : value;
-    },
-  });
 }
 
 interface Places {

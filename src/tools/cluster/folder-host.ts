@@ -5,7 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '#core/base/thrown.ts';
 import { lockIdle } from '#member/offline/idle-directory.ts';
 import { hasData } from './files.ts';
-import { layoutOf, shellWord, type Host } from './host.ts';
+import { shellWord } from '#core/base/shell-word.ts';
+import { layoutOf, type Host } from './host.ts';
 import { hasAddress, isRunning } from './local-machine.ts';
 import type { Reporter } from './steps.ts';
 

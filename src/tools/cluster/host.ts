@@ -128,8 +128,3 @@ export function pairOf({ certificates }: Layout, role: Role): KeyPair {
 export function pairIn(dir: string, name: string): KeyPair {
   return { cert: join(dir, `${name}.crt`), key: join(dir, `${name}.key`) };
 }
-
-/** A word as a POSIX shell reads it. */
-export function shellWord(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-}

@@ -22,5 +22,5 @@ export function openForReading(url: string, idleMs?: number): Promise<ObjectStor
 }
 
 export function listGenerations(url: string, idleMs?: number): Promise<Generation[]> {
-  return listWithin(url, LIST_IDLE_MS, undefined, () => openForReading(url, idleMs));
+  return listWithin(url, LIST_IDLE_MS, undefined, { open: () => openForReading(url, idleMs) });
 }

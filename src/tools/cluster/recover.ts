@@ -8,7 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { resolve } from 'node:path';
 import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
-import type { Growth } from '#adapters/backup/branches.ts';
+import type { Growth } from '#adapters/backup/growth.ts';
 import { REVISIONS_AHEAD } from '#member/restore/restore-backup.ts';
 import { hasData, treeBytes } from './files.ts';
 import { recordGivenUp } from './given-up.ts';

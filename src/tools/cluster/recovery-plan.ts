@@ -1,5 +1,5 @@
 /** The decisions of `recover`: which state to start from, and whether the old cluster is gone. */
-import type { Growth } from '#adapters/backup/branches.ts';
+import type { Growth } from '#adapters/backup/growth.ts';
 import { lastRestorePoint } from '#adapters/backup/catalog.ts';
 import { clusterTagOf } from '#adapters/backup/names.ts';
 import { SAVE_FIRST } from '../doctor/deleted-wal.ts';

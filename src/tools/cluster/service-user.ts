@@ -34,18 +34,25 @@ export function commandAs(user: Owner | undefined, words: readonly string[]): [s
 
 /** For synchronous work in the user's folders, where a link must not lead root elsewhere. It applies to all threads. */
 export function withRightsOf<T>(user: Owner | undefined, body: () => T): T {
-  if (user === undefined || process.geteuid?.() !== 0) return body();
-  const [gid = 0, groups = []] = [process.getegid?.(), process.getgroups?.()];
-  try {
+  using _rights = assumeRights(user);
+  return body();
+}
+
+/** Root acts as that user, in all threads, until the result is disposed. */
+export function assumeRights(user: Owner | undefined): Disposable {
+  using undo = new DisposableStack();
+  if (user !== undefined && process.geteuid?.() === 0) {
+    const [gid = 0, groups = []] = [process.getegid?.(), process.getgroups?.()];
+    undo.defer(() => {
+      process.seteuid?.(0);
+      process.setegid?.(gid);
+      process.setgroups?.(groups);
+    });
     process.setgroups?.([...(user.groups ?? [])]);
     process.setegid?.(user.gid);
     process.seteuid?.(user.uid);
-    return body();
-  } finally {
-    process.seteuid?.(0);
-    process.setegid?.(gid);
-    process.setgroups?.(groups);
   }
+  return undo.move();
 }
 
 /** The first folder on the way to `paths` that the user cannot enter, or file that it cannot read. A missing one passes. */

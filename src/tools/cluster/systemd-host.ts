@@ -2,7 +2,8 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { PUBLIC, readText, replaceFile, sync, writeFile } from './files.ts';
-import { shellWord, SYSTEM_LAYOUT, type Host, type Owner } from './host.ts';
+import { shellWord } from '#core/base/shell-word.ts';
+import { SYSTEM_LAYOUT, type Host, type Owner } from './host.ts';
 import { hasAddress, isRunning } from './local-machine.ts';
 import { realPathOf, variablesOf } from './program.ts';
 import { attempt, run } from './run-tool.ts';

@@ -37,12 +37,19 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
   ['superseded', 'run `quorate backups`, and give each cluster its own --backup-to'],
   [
     'shadowing',
-    'if the cluster has lost its data, restore the earlier generation; if it was meant to start empty, move that ' +
-      'generation out of the backup, or wait until it expires: see "When all disks are lost" in docs/backup.md',
+    'run `quorate backups`: restore the history that you need, and give up the others with `quorate backups --dismiss GENERATION`',
   ],
+  ['archived', 'retrieve the objects, and remove the rule that archives them: see docs/object-stores.md'],
+  [
+    'history-lost',
+    'mount its volume, or correct --backup-to; if the backup is gone for good, run `quorate backups --begin-anew`',
+  ],
+  ['needs-key', 'set --backup-key-file on this member, as on its peers'],
 ]);
 /** The problems that do not depend on what the leader has written. */
 const ACCESS_PROBLEMS: readonly string[] = ['unwritable', 'error'];
+/** Every member sees them, and the leader reports them. They explain a backup that does not advance. */
+const DESTINATION_PROBLEMS: readonly string[] = ['shadowing', 'archived', 'incomplete', 'history-lost', 'needs-key'];
 
 export function checkBackup(facts: ClusterFacts): Findings {
   const scrapes = facts.members.flatMap(({ scrape }) => known(scrape) ?? []).filter(hasBackup);
@@ -103,8 +110,12 @@ function followerFindings(scrape: Scrape, leader: Scrape | undefined, keysDiffer
   if (problems === undefined) return [note('this release cannot show whether it could take over the backup')];
   if (problems instanceof Missing) return [unknown(problems.reason, NO_RESULT)];
   const isWritten = leader !== undefined && hadSnapshot(leader);
+  const leaderProblems = (leader && known(selfCheckOf(leader, 'backup'))) ?? [];
+  const isReported = (name: string): boolean =>
+    DESTINATION_PROBLEMS.includes(name) && leaderProblems.some((problem) => problem.name === name);
   const shown = problems
     .filter(({ name }) => isWritten || ACCESS_PROBLEMS.includes(name))
+    .filter(({ name }) => !isReported(name))
     .filter(({ name }) => !keysDiffer || name !== 'other-key');
   if (shown.length > 0)
     return shown.map((problem) => warning(`could not take over: it ${problem.text}`, adviceFor(problem)));
@@ -118,18 +129,28 @@ function followerFindings(scrape: Scrape, leader: Scrape | undefined, keysDiffer
 
 function writerFindings(scrape: Scrape): Finding[] {
   const progress = progressFinding(scrape);
-  if (progress.status === 'failure') return [progress];
   const problems = selfCheckOf(scrape, 'backup');
+  const causes = (known(problems) ?? []).filter(({ name }) => DESTINATION_PROBLEMS.includes(name));
+  const failures = causes.map((problem) => failure(problem.text, adviceFor(problem)));
+  if (progress.status === 'failure') return [...failures, progress];
   const unverified = progress.status === 'ok' ? [] : [progress];
   if (problems === undefined) {
     const evidence = `reports that ${progress.evidence}, but this release does not check the destination`;
     return progress.status === 'ok' ? [note(evidence, 'run `quorate drill`')] : unverified;
   }
   if (problems instanceof Missing) return [...unverified, unknown(problems.reason, NO_RESULT)];
-  const shown = problems.filter(({ name }) => hadSnapshot(scrape) || ACCESS_PROBLEMS.includes(name));
-  // The operator may have meant to start empty.
-  const severityOf = ({ name }: ReportedProblem): typeof failure => (name === 'shadowing' ? warning : failure);
-  if (shown.length > 0) return shown.map((problem) => severityOf(problem)(problem.text, adviceFor(problem)));
+  const shown = problems.filter(
+    ({ name }) => hadSnapshot(scrape) || [...ACCESS_PROBLEMS, ...DESTINATION_PROBLEMS].includes(name),
+  );
+  if (shown.length > 0) return shown.map((problem) => failure(problem.text, adviceFor(problem)));
+  const gaps = (scrape.metrics.get('quorate_backup_gap_revisions') ?? []).map(
+    ({ labels }) => `${labels['first']} to ${labels['last']}`,
+  );
+  if (gaps.length > 0)
+    return [
+      progress,
+      note(`the backup cannot restore the revisions ${gaps.join(', ')}`, 'run `quorate backups --check`'),
+    ];
   if (metric(scrape, 'quorate_backup_losses_total') === 0) return [progress];
   const lost = 'has replaced missing objects since its start, so earlier restore points may be lost';
   return [progress, note(lost, 'find out what removed them, and run `quorate backups`')];

@@ -1,4 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -27,7 +27,9 @@ export class BackupDestination {
   }
 
   static async make(options: BackupDestinationOptions = {}): Promise<BackupDestination> {
-    return new BackupDestination(await mkdtemp(join(tmpdir(), 'quorate-backup-')), options);
+    const dir = await mkdtemp(join(tmpdir(), 'quorate-backup-'));
+    if (options.url === undefined) await mkdir(join(dir, 'backup'), 0o700);
+    return new BackupDestination(dir, options);
   }
 
   async remove(): Promise<void> {

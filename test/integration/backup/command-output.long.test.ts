@@ -49,16 +49,12 @@ async function copyOfBackup(): Promise<string> {
   return copy;
 }
 
-test("a future --at-time restores the newest state, reports that state's time, and warns", async () => {
-  const { exitCode, out, error } = await restore(
-    member.destination.url,
-    keyFlag,
-    '--at-time',
-    '2999-01-01 05:30:00 +0530',
-  );
-  expect(exitCode).toBe(0);
-  expect(out).toContain(`Revision ${revision} of ${new Date(lastLog.end.timeMs).toISOString()}`);
-  expect(error).toContain('Warning: --at-time 2999-01-01T00:00:00.000Z is in the future');
+test('a future --at-time is refused', async () => {
+  const { exitCode, error } = await restore(member.destination.url, keyFlag, '--at-time', '2999-01-01 05:30:00 +0530');
+  expect([exitCode, error]).toEqual([
+    1,
+    expect.stringContaining('--at-time 2999-01-01T00:00:00.000Z is in the future'),
+  ]);
 });
 
 test('with --key-file, `backups --check` and `restore` accept an unencrypted generation only if --key-file=none is added', async () => {
@@ -72,14 +68,16 @@ test('with --key-file, `backups --check` and `restore` accept an unencrypted gen
   expect([refused.exitCode, refused.error]).toEqual([1, expect.stringContaining('add --key-file=none')]);
 });
 
-test("`restore` and `backups` warn if missing log objects make the backup's newest revisions unreachable", async () => {
+test("`restore` and `backups --check` fail if missing log objects make the backup's newest revisions unreachable", async () => {
   const copy = await copyOfBackup();
   for (const path of (await member.objects('log')).slice(0, -1)) {
     await rm(join(copy, basename(dirname(path)), basename(path)));
   }
-  const warning = new RegExp(`^Warning: .* up to revision ${revision}, but a gap`);
-  expect((await runQuorate('backups', `file://${copy}`)).error).toMatch(warning);
-  expect((await restore(`file://${copy}`, keyFlag)).error).toMatch(warning);
+  const error = expect.stringContaining(`up to revision ${revision}, but a gap`) as string;
+  const list = ['backups', `file://${copy}`];
+  expect(await runQuorate(...list)).toMatchObject({ exitCode: 0, error });
+  expect(await runQuorate(...list, '--check', keyFlag, '--key-file=none')).toMatchObject({ exitCode: 1, error });
+  expect(await restore(`file://${copy}`, keyFlag)).toMatchObject({ exitCode: 1, error });
 });
 
 test('`quorate backups` reports a clock jump', async () => {

@@ -27,7 +27,7 @@ async function serve(
 }
 
 test(
-  'if two generations share a destination, restore picks the newest state and names the other generation',
+  'if two generations share a destination, restore refuses to choose until one is dismissed',
   { timeout: 120_000 },
   async () => {
     const destination = await BackupDestination.make();
@@ -46,6 +46,10 @@ test(
       .poll(async () => (await destination.lines()).find(({ generation }) => generation === original)?.toRevision)
       .toBe(Number(header.revision));
     const dataDir = join(destination.dir, 'newest');
+    await expect(destination.restore()).rejects.toThrow(`quorate backups ${destination.url} --dismiss GENERATION`);
+    await quorateOutput('backups', destination.url, '--dismiss', other ?? '');
+    expect((await destination.lines()).map(({ history }) => history)).toEqual(['current', 'dismissed']);
+    await expect(quorateOutput('backups', destination.url, '--dismiss', original ?? '')).rejects.toThrow('only open');
     const output = await quorateOutput('restore', '--from', destination.url, '--data-dir', dataDir, '--exact');
     const withoutTimes = output.replaceAll(/ of \S+Z/g, '');
     expect(withoutTimes.split('\n')).toEqual([

@@ -1,4 +1,5 @@
 /** A recovery must not hide the data that the backup holds. */
+import { existsSync } from 'node:fs';
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -73,7 +74,7 @@ test('`inspect --backup` names the newer of a member and the backup, and an empt
   expect(restored).toContain(`Revision ${revision} `);
 });
 
-test('after an empty bootstrap during a backup outage, `restore` demands a generation, and drill and --restore-from warn', async () => {
+test('after an empty bootstrap during a backup outage, the checks fail, and neither `restore` nor --restore-from chooses', async () => {
   const { backup, cluster } = await startCluster(1);
   const [member] = cluster.members as [ClusterMember];
   const revision = await putAndBackUp(member, backup);
@@ -89,6 +90,7 @@ test('after an empty bootstrap during a backup outage, `restore` demands a gener
   await rename(`${folder}.away`, folder);
   await member.server.restart();
   await expect.poll(() => backup.lines(), { timeout: 30_000 }).toHaveLength(2);
+  await putAndBackUp(member, backup);
   const [earlier, newest] = (await backup.lines()).map(({ generation }) => generation);
 
   const problem = async (): Promise<number | undefined> => {
@@ -99,15 +101,47 @@ test('after an empty bootstrap during a backup outage, `restore` demands a gener
 
   const drill = ['drill', backup.url, `--endpoints=${member.server.endpoint}`];
   const drilled = await runQuorate(...drill);
-  expect([drilled.exitCode, drilled.out]).toEqual([2, expect.stringContaining(`the earlier ${earlier} holds data`)]);
+  expect([drilled.exitCode, drilled.out]).toEqual([1, expect.stringContaining('2 histories with data')]);
+  expect((await runQuorate('backups', backup.url, '--check')).exitCode).toBe(1);
   await quorateOutput(...drill, `--generation=${newest}`);
   await stop(member);
 
-  await expect(backup.restore()).rejects.toThrow(`choose --generation=${earlier}`);
+  await expect(backup.restore()).rejects.toThrow('begun empty): choose one with --generation');
   await backup.restore(`--generation=${earlier}`);
-  await backup.restore(`--at-revision=${revision}`);
+  await expect(backup.restore(`--at-revision=${revision}`)).rejects.toThrow('--generation');
 
   await emptyDisk(member);
-  await member.server.restart([`--restore-from=${backup.url}`]);
-  expect(member.server.logTail()).toContain('restoring a generation that began empty');
+  const restoreFrom = [`--restore-from=${backup.url}`];
+  await expect(member.server.restart(restoreFrom)).rejects.toThrow('--dismiss GENERATION');
+  await member.server.exited();
+  await quorateOutput('backups', backup.url, `--dismiss=${newest}`);
+  await member.server.restart(restoreFrom);
+  expect(member.server.logTail()).toMatch(new RegExp(`restored the data.*${earlier}`));
+});
+
+test('a member serves, but leaves a bare mount point alone until its volume returns or the operator says so', async () => {
+  const { backup, cluster } = await startCluster(1);
+  const [member] = cluster.members as [ClusterMember];
+  const folder = join(backup.dir, 'backup');
+  const refusals = (): number => member.server.logTail().split('--begin-anew').length;
+  const putWithoutBackup = async (before: number): Promise<void> => {
+    await vi.waitFor(() => member.client.put({ key: 'k', value: 'late' }), 30_000);
+    await fetch(`http://${member.server.endpoint}/metrics?${SELF_CHECK_PARAMETER}`);
+    await expect.poll(refusals).toBeGreaterThan(before);
+    expect(existsSync(folder)).toBe(false);
+  };
+  await putAndBackUp(member, backup);
+  await rename(folder, `${folder}.away`);
+  await putWithoutBackup(1);
+  await rename(`${folder}.away`, folder);
+  await putAndBackUp(member, backup);
+  expect(await backup.lines()).toHaveLength(1);
+
+  await stop(member);
+  await rm(folder, { recursive: true });
+  await member.server.restart();
+  await putWithoutBackup(1);
+  await quorateOutput('backups', backup.url, '--begin-anew');
+  await putAndBackUp(member, backup);
+  await quorateOutput('backups', backup.url, '--check');
 });

@@ -80,6 +80,18 @@ test('with --restore-from and --wal-dir, a surviving WAL is replayed or refused,
   expect([await member.value(), server.logTail().includes('restoring them')]).toEqual(['two', false]);
 });
 
+test('--restore-from does not take a missing folder for an empty backup', async () => {
+  const member = await SoleMember.start(cleanups);
+  const folder = join(member.destination.dir, 'backup');
+  await member.putAndStop('precious');
+  await member.loseVolume();
+  await rename(folder, `${folder}.away`);
+  expect(await member.refusal()).toContain(`mkdir ${folder}`);
+  await rename(`${folder}.away`, folder);
+  await member.server.restart();
+  expect(await member.value()).toBe('precious');
+});
+
 test('--restore-from cleans up after a restore that was killed before or after its final rename', async () => {
   const member = await SoleMember.start(cleanups, { hasWalDir: true });
   const { dataDir, server, volume } = member;

@@ -8,6 +8,7 @@ import { listBackup } from '#adapters/backup/read-chain.ts';
 import type { Target } from '#adapters/backup/target.ts';
 import { restoreBackup, type Restored } from '#member/restore/restore-backup.ts';
 import { directoryAccess } from '#member/offline/offline-member.ts';
+import { runQuorate } from '../../support/run-subcommand.ts';
 import { until } from '../../support/until.ts';
 import { hashOfDirectory } from './backup-destination.ts';
 import { SoleMember, flipBit, type Cleanups } from './sole-member.ts';
@@ -93,19 +94,26 @@ test('if the newest snapshot and an earlier log object are both damaged, restore
   });
 });
 
-test('restore warns of a gap before the newest log object', async () => {
+test('restore fails on a gap before the newest log object, and names the revision that remains', async () => {
   await whileAltered([(await member.objects('log')).at(-2)], rm, async () => {
-    const { revision, warnings } = await restore({});
+    const problem = new RegExp(`up to revision ${lastRevision}, but a gap.* --at-revision=(\\d+)$`);
+    const revision = Number(problem.exec(await restore({}).then(String, String))?.[1]);
     expect(revision).toBeLessThan(lastRevision);
-    expect(warnings).toEqual([expect.stringContaining(`up to revision ${lastRevision}, but a gap before them`)]);
+    expect(await restore({ revision })).toMatchObject({ revision });
   });
 });
 
-test('restore warns if the requested time lies in a gap', async () => {
+test('restore fails if the requested time lies in a gap', async () => {
   const { timeMs } = await restore({});
   await whileAltered([(await member.objects('log')).at(-2)], rm, async () => {
-    const { warnings } = await restore({ timeMs: timeMs - 1 });
-    expect(warnings).toEqual([expect.stringContaining('has a gap after revision')]);
+    await expect(restore({ timeMs: timeMs - 1 })).rejects.toThrow('has a gap after revision');
+  });
+});
+
+test('`backups --check` names an earlier gap, and passes', async () => {
+  await whileAltered([(await member.objects('log'))[1]], rm, async () => {
+    const { exitCode, error } = await runQuorate('backups', member.destination.url, '--check');
+    expect([exitCode, error]).toEqual([0, expect.stringMatching(/has a gap: revisions \d+ to \d+ cannot be restored/)]);
   });
 });
 

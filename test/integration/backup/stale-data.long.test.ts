@@ -1,4 +1,4 @@
-/** --restore-from for a member whose volume may be older than its backup. */
+/** A sole member whose volume may be older than its backup. */
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { rm, writeFile } from 'node:fs/promises';
@@ -62,6 +62,23 @@ test.each([
     expect(await member.refusal()).toContain('continued from it');
   },
 );
+
+test('with only --backup-to, a member refuses a volume older than its own backup, until it is told to keep that', async () => {
+  const member = await SoleMember.start(cleanups);
+  const rollBack = await writeOldThenNew(member, false);
+  await rollBack();
+  expect(await member.refusal('--restore-from=')).toMatch(AHEAD);
+  await member.server.restart(['--restore-from=', '--restore-keep-local-data']);
+  await member.destination.untilHolds(await member.put('chosen'));
+  expect((await member.destination.lines('--check')).map(({ history }) => history)).toEqual(['replaced', 'current']);
+  await member.stop();
+
+  // Such a disk is behind after any power cut, and it replaces nothing.
+  await rollBack();
+  await member.server.restart(['--restore-from=', '--unsafe-no-fsync']);
+  await member.put('forked');
+  await expect.poll(() => member.destination.restore().catch(String)).toContain('2 histories with data');
+});
 
 test('a member on a rolled-back volume starts during a bucket outage, exits when the bucket returns, and leaves the backup intact', async () => {
   const { proxy, destination } = await startBucket(cleanups);
@@ -157,7 +174,7 @@ test('a current volume is not refused as older than the backup after encryption 
   const bringBackReal = await member.copyVolume();
   await member.loseVolume();
   expect(await member.refusal('--restore-from=')).toContain('holds an earlier cluster');
-  await server.restart(['--restore-from=', '--initial-cluster-token=unrelated']);
+  await server.restart(['--restore-from=', '--initial-cluster-token=unrelated', `--backup-key-file=${keyFile}`]);
   await member.untilLogged('wrote a snapshot');
   await member.putAndStop('unrelated');
   await bringBackReal();
@@ -172,7 +189,7 @@ test('a member refuses a stale volume after backup encryption was turned on and 
   await member.putAndStop('plain');
   await member.server.restart([`--backup-key-file=${keyFile}`]);
   await member.putAndStop('encrypted');
-  await member.server.restart();
+  await member.server.restart([`--restore-key-files=${keyFile}`]);
   const rollBack = await writeOldThenNew(member, false);
   await rollBack();
   expect(await member.refusal()).toMatch(AHEAD);

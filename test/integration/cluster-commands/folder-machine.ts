@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished } from 'vitest';
 import { CLUSTER_COMMANDS } from '#tools/cli/subcommands.ts';
-import { shellWord } from '#tools/cluster/host.ts';
+import { shellWord } from '#core/base/shell-word.ts';
 import { freePorts } from '../../support/free-port.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import type { Command } from '../../support/server-process.ts';

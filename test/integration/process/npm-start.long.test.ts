@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { shellWord } from '#tools/cluster/host.ts';
+import { shellWord } from '#core/base/shell-word.ts';
 import { freePorts } from '../../support/free-port.ts';
 import { lacks, LINUX, program } from '../../support/needs.ts';
 import { WAIT_MS, workDirectory } from '../cluster-commands/folder-machine.ts';

@@ -1,5 +1,5 @@
 /** --root-password-file on real members. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
@@ -74,6 +74,7 @@ test.skipIf(lacks(ETCD))('an etcd member applies the entries too', async () => {
 });
 
 test('a backup without authentication is restored with it', async () => {
+  mkdirSync(`${dir}/backup`);
   const server = await start(`--backup-to=file://${dir}/backup`, `--restore-from=file://${dir}/backup`);
   await connect(server).put({ key: 'a', value: 'b' });
   server.signal('SIGTERM');

@@ -4,6 +4,7 @@
  */
 import { readCatalog, type Chain, type Generation } from '#adapters/backup/catalog.ts';
 import { JUMP_TOLERANCE_MS, parseClockRecord, type Stamp } from '#adapters/backup/clock-records.ts';
+import type { HistoryRecord } from '#adapters/backup/history-records.ts';
 import { parseObjectName, type ObjectName } from '#adapters/backup/names.ts';
 import { findTarget, TargetError } from '#adapters/backup/target.ts';
 import type { Random } from '#core/base/random.ts';
@@ -86,6 +87,12 @@ export class BackupBook {
     if (this.#appliedMs.length > this.#world.log.reference.index) return;
     while (this.#appliedMs.length <= index) this.#appliedMs.push(this.#world.nowMs);
     this.#term = term;
+  }
+
+  /** A member records a generation's history. */
+  recording(name: string, { began }: HistoryRecord): void {
+    this.#world.line(`the backup gets ${name}`);
+    require(began !== 'forked', 'backup refuses', () => `${name} is written, although the run has one log`);
   }
 
   /** A writer begins to write an object. */
@@ -193,8 +200,10 @@ export class BackupBook {
     return readPlainChain(this.#objects, chain);
   }
 
+  /** A leader that has never seen its cluster's objects begins a second history, until a peer links the two. The times are checked as after that. */
   #catalog(): Generation[] {
-    return readCatalog([...this.#objects].map(([name, { length }]) => ({ name, bytes: length })));
+    const listed = readCatalog([...this.#objects].map(([name, { length }]) => ({ name, bytes: length })));
+    return listed.map((generation) => ({ ...generation, historyRecords: [{ name: '', id: 'one', began: 'empty' }] }));
   }
 }
 

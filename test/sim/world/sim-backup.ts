@@ -5,6 +5,9 @@
  * not wait for it. So a plan takes the same course with and without it.
  */
 import { StoreArchive, type Archive } from '#adapters/backup/archive.ts';
+import { parseHistoryRecord } from '#adapters/backup/history-records.ts';
+import type { LocalRecord } from '#adapters/backup/local-record.ts';
+import type { LocalLineage } from '#adapters/backup/own-history.ts';
 import type { BackedUpMember } from '#adapters/backup/member-log.ts';
 import { BackupWriter, type BackupSettings } from '#adapters/backup/writer.ts';
 import { must } from '#core/base/assert.ts';
@@ -17,7 +20,7 @@ import type { Machine } from './machine.ts';
 import type { SimProcess } from './sim-node.ts';
 import { SimStore } from './sim-store.ts';
 import type { SimWorld } from './sim-world.ts';
-import { Violation } from './violation.ts';
+import { require, Violation } from './violation.ts';
 
 const SETTINGS: BackupSettings = {
   intervalMs: 200,
@@ -56,6 +59,9 @@ export class SimBackup {
   /** Added to the plan's own clock jumps. They persist across restarts. */
   readonly #offsetsMs = new Map<Machine, number>();
 
+  /** In place of the marker files, whose writes would change the plan's course. */
+  readonly #records = new Map<Machine, LocalRecord>();
+
   constructor(world: SimWorld) {
     this.#world = world;
     this.#random = new SeededRandom(world.plan.seed + SEED_OFFSET + 1);
@@ -79,8 +85,21 @@ export class SimBackup {
         member: this.#observed(member, process, clock, uploads),
         clock,
         logger: this.#loggerOf(process),
-        randomTag: () => this.#random.uint32().toString(16).padStart(8, '0').slice(4),
+        lineage: this.#lineageOf(process, member),
+        randomHex: (digits) => Array.from({ length: digits }, () => this.#random.below(16).toString(16)).join(''),
       });
+    };
+  }
+
+  #lineageOf({ node: { machine } }: SimProcess, member: BackedUpMember): LocalLineage {
+    if (member.applied().index === 0) this.#records.delete(machine);
+    return {
+      url: 's3://sim/backup',
+      load: () => this.#records.get(machine),
+      save: (record) => void this.#records.set(machine, record),
+      retiredKeyIds: () => [],
+      beforeWriting: () => Promise.resolve(),
+      superseded: () => ({}),
     };
   }
 
@@ -152,8 +171,15 @@ export class SimBackup {
       inspect: (written, signal) => archive.inspect(written, signal),
       device: (signal) => archive.device(signal),
       close: () => archive.close(),
+      has: (name, signal) => {
+        this.#check(() => require(false, 'backup refuses', () => 'a writer takes its history for lost'));
+        return archive.has(name, signal);
+      },
+      remove: (name, signal) => archive.remove(name, signal),
       write: (name, content, signal) => {
-        this.#check(() => book.writing(name, must(uploads.shift(), 'wait for the WAL before an upload')));
+        const { history } = parseHistoryRecord(name) ?? {};
+        if (history !== undefined) this.#check(() => book.recording(name, history));
+        else this.#check(() => book.writing(name, must(uploads.shift(), 'wait for the WAL before an upload')));
         return archive.write(name, content, signal);
       },
       removeOld: (own, rules, signal) => {

@@ -56,14 +56,14 @@ export const BACKUP_OPTIONS = [
     type: 'list',
     default: '',
     support: 'supported',
-    help: 'Earlier backup keys that --restore-from may decrypt with, comma-separated; "none" accepts an unencrypted backup.',
+    help: 'Earlier backup keys, comma-separated: --restore-from may decrypt with them, and a member without a key may continue their backup unencrypted. "none" accepts an unencrypted backup.',
   },
   {
     name: 'restore-keep-local-data',
     type: 'bool',
     default: 'false',
     support: 'supported',
-    help: 'Start with the data directory although the backup in --restore-from is newer. Needed for one start only.',
+    help: 'Start with the data directory although its backup is newer. Needed for one start only.',
   },
   {
     name: 'restore-other-voters-gone',

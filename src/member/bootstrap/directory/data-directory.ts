@@ -13,7 +13,7 @@ import type { FileSystem } from '#core/ports/file-system.ts';
 import type { LogPosition } from '#core/raft/types.ts';
 import { readFileBytes, writeFileAtomic } from '#adapters/storage/atomic-files.ts';
 import type { Marker } from './marker.ts';
-import { MARKERS, type MarkerName, type Markers, type MarkerValues } from './markers.ts';
+import { ALL, MARKERS, type MarkerName, type Markers, type MarkerValues } from './markers.ts';
 import type { SnapshotMetadata } from '#core/gen/raftpb.ts';
 import { findOwnDatabase, type OwnDatabase } from '../../migrate/own-database.ts';
 import { incomingMetadata } from '../../snapshot/incoming-snapshot.ts';
@@ -188,6 +188,12 @@ export class DataDirectory {
     else if (!files.exists(authoritative)) files.open(authoritative, 'create').close();
     files.syncDir(this.memberDir);
     return hadStopped;
+  }
+
+  /** Records an operator's choice of this data over whatever the backup holds. It begins a new history there. */
+  chooseOverBackup(): void {
+    this.write('backupHistory', { began: 'chosen' });
+    this.write('superseded', ALL);
   }
 
   #etcdDatabase(): DirectoryState['etcdDatabase'] {

@@ -6,6 +6,7 @@
  * meaning of malformed content.
  */
 import type { Superseded } from '#adapters/backup/lineage.ts';
+import { parseLocalRecord, type LocalRecord } from '#adapters/backup/local-record.ts';
 import { originText, parseOrigin, type Origin } from '#adapters/backup/origin.ts';
 import type { RejoiningOptions } from '#core/raft/types.ts';
 import { decodeAgreement, encodeAgreement, type AgreementRecord } from '#server/integrity/baselines.ts';
@@ -44,6 +45,8 @@ export interface MarkerValues {
   readonly origin: Origin;
   /** The members that `recover` has given up, in the form of core/membership/given-up.ts. */
   readonly givenUp: readonly bigint[];
+  /** This data's history in the backup. */
+  readonly backupHistory: LocalRecord;
 }
 
 export type MarkerName = keyof MarkerValues;
@@ -76,6 +79,11 @@ export const MARKERS: MarkerTable = {
     file: 'given-up',
     encode: (ids) => ids.map((id) => `${id.toString(16)}\n`).join(''),
     decode: (text) => Array.from(text.matchAll(/^[0-9a-f]{1,16}$/gm), ([id]) => BigInt(`0x${id}`)),
+  },
+  backupHistory: {
+    file: 'backup-history',
+    encode: (history) => jsonLine({ history }),
+    decode: (text) => parseLocalRecord(jsonField(text, 'history')),
   },
 };
 

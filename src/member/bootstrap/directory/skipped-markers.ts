@@ -1,6 +1,6 @@
 /**
  * The unreadable markers that a start does without once its retries are used up. A member with sound data can rebuild
- * them, and `origin` and `given-up` only inform a later recovery.
+ * them, and `origin`, `given-up` and `backup-history` only inform the backup or a later recovery.
  *
  * Invariant: a skipped `peers` never means that there are no peers. A step that needs the list fails instead.
  */
@@ -11,7 +11,7 @@ import { NO_AGREEMENT } from '#server/integrity/baselines.ts';
 import type { DataDirectory } from './data-directory.ts';
 import type { MarkerName } from './markers.ts';
 
-const REBUILDABLE: readonly MarkerName[] = ['peers', 'agreement', 'running', 'origin', 'givenUp'];
+const REBUILDABLE: readonly MarkerName[] = ['peers', 'agreement', 'running', 'origin', 'givenUp', 'backupHistory'];
 
 export class SkippedMarkers {
   readonly #directory: DataDirectory;

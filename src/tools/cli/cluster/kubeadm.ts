@@ -5,7 +5,7 @@ import { minorOf } from '#core/membership/versions.ts';
 import { requireInstalled } from '../../cluster/config-file.ts';
 import type { Configured } from '../../cluster/configure.ts';
 import { isFile } from '../../cluster/files.ts';
-import { shellWord } from '../../cluster/host.ts';
+import { shellWord } from '#core/base/shell-word.ts';
 import { locateCluster, type ClusterAddress } from '../../cluster/identity.ts';
 import { adopt, revert, tryToKeepTrial, type Switched, type SwitchRequest } from '../../cluster/kubeadm/adopt.ts';
 import { isAdopted } from '../../cluster/kubeadm/adoption.ts';

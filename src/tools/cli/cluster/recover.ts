@@ -17,7 +17,7 @@ import { adoptEnvironment, backupUrlOf, completeSettings, installedSettings } fr
 import type { Setup } from '../../cluster/setup.ts';
 import { stagingPathOf } from '../../cluster/staging.ts';
 import type { Context } from '../../cluster/steps.ts';
-import { keysOf, targetOf, warnOfFuture } from '../data/backup-commands.ts';
+import { keysOf, targetOf } from '../data/backup-commands.ts';
 import { BadArguments, text, type Args } from '../data/command-parts.ts';
 import { columns } from './columns.ts';
 import { givenEndpoints, givenSettings, listOf, locked, optional, readInvitation, type Outcome } from './context.ts';
@@ -49,7 +49,6 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
       report.say("The new cluster gets the defaults of `init`. For the lost cluster's settings, give --settings.");
     adoptEnvironment(setup.settings.environment);
     const { dirs, from, target, choice } = sourcesOf(setup, args);
-    warnOfFuture(target, (line) => report.warn(line));
     const { endpoints, clusterId } = await locateCluster(context, [
       ...givenEndpoints(args),
       ...(invitation?.endpoints ?? []),

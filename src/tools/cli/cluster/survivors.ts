@@ -3,15 +3,14 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '#core/base/thrown.ts';
-import { branchesOf, growthBetween, hasOutgrown, openBranches } from '#adapters/backup/branches.ts';
-import type { Branch, Growth } from '#adapters/backup/branches.ts';
 import type { Chain, Generation } from '#adapters/backup/catalog.ts';
+import { growthBetween, hasOutgrown, type Growth } from '#adapters/backup/growth.ts';
+import { readHistories, rivalryText, stateText } from '#adapters/backup/histories.ts';
 import { keyId, parseBackupKey, type BackupKey } from '#adapters/backup/key.ts';
 import { warnOfMove } from '#adapters/backup/move-notice.ts';
 import { clusterTagOf, generationTag } from '#adapters/backup/names.ts';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
 import type { Origin } from '#adapters/backup/origin.ts';
-import { shadowingText, stateText } from '#adapters/backup/shadowing.ts';
 import { findTarget, highestRevision, type Target } from '#adapters/backup/target.ts';
 import type { DirectoryPaths, DirectorySummary } from '#core/ports/directory-access.ts';
 import { directoryAccess as access, readMembers } from '#member/offline/offline-member.ts';
@@ -124,7 +123,7 @@ export class StoredSurvivors implements Survivors {
     try {
       if (source === BACKUP) {
         const member = newMemberOf({ ...REHEARSAL, dataDir: workDir });
-        return (await this.#fromBackup({ generation: this.#latestGeneration }, member)).voters;
+        return (await this.#fromBackup({ generation: this.#latestGeneration }, member, ['missing'])).voters;
       }
       if (isFile(source)) return (await readRaftState(source)).voters.map(listedOf);
       const members = await readMembers({ ...this.#pathsOf(source), workDir, committedOnly: false });
@@ -135,13 +134,13 @@ export class StoredSurvivors implements Survivors {
   }
 
   async restore(candidate: Candidate, identity: NewIdentity): Promise<Restored> {
-    const { source, generation } = candidate;
+    const { source } = candidate;
     const member = newMemberOf(identity);
     if (source !== BACKUP)
       return isFile(source) ? this.#fromSnapshot(source, candidate, member) : this.#fromDirectory(candidate, member);
     if (this.#ambiguity !== undefined && this.#target.generation === undefined)
       throw new Error(`${this.#ambiguity}: choose one with --generation`);
-    return this.#fromBackup({ ...this.#target, generation }, member);
+    return this.#fromBackup(this.#target, member);
   }
 
   #pathsOf(dataDir: string): DirectoryPaths {
@@ -172,22 +171,21 @@ export class StoredSurvivors implements Survivors {
       return { candidates: [...candidates, { source: BACKUP, revision: undefined, detail: backup }], newest };
     }
     await this.#withStore((store) => warnOfMove(store, url ?? '', (line) => this.#report.warn(line)));
-    const branches = openBranches(backup.generations);
-    const stored = this.#backupCandidate(backup, branches);
+    const stored = this.#backupCandidate(backup);
     const continued = candidates.filter(({ clusterTag = '', revision = 0 }) =>
-      branches.some((branch) => hasOutgrown(branch, clusterTag, revision)),
+      backup.open.some((history) => hasOutgrown(history, clusterTag, revision)),
     );
     for (const { source } of continued)
       this.#report.warn(`${source} has writes that were unknown when a later generation was restored from its cluster`);
-    const isOrdered = stored.isSuperseded !== true && branches.length === 1 && continued.length === 0;
+    const isOrdered = stored.isSuperseded !== true && backup.open.length === 1 && continued.length === 0;
     const newer = !isOrdered ? 'unknown' : directories.length === 0 ? 'backup' : backup.newer;
     return {
       candidates: [...candidates, stored],
-      newest: newer === 'directory' ? newest : newer === 'backup' && this.#ambiguity === undefined ? BACKUP : undefined,
+      newest: newer === 'directory' ? newest : newer === 'backup' ? BACKUP : undefined,
     };
   }
 
-  #backupCandidate({ generations, shadowing, chain: latest }: InspectedBackup, branches: readonly Branch[]): Candidate {
+  #backupCandidate({ generations, open, chain: latest }: InspectedBackup): Candidate {
     const isNamed = Object.values(this.#target).some((value) => value !== undefined);
     const { generation, end } = isNamed ? findTarget(generations, this.#target) : latest;
     if (generation.name.key !== 'plain' && this.#settings.backupKey === undefined) {
@@ -204,7 +202,7 @@ export class StoredSurvivors implements Survivors {
       );
     this.#revisionMax = highestRevision(generations);
     this.#latestGeneration = latest.generation.text;
-    this.#ambiguity = branches.length > 1 ? forkText(branches) : shadowing && shadowingText(shadowing);
+    this.#ambiguity = open.length > 1 ? rivalryText(open) : undefined;
     if (this.#ambiguity !== undefined) this.#report.warn(this.#ambiguity);
     const revision = this.#target.revision ?? end.revision;
     const isSuperseded =
@@ -235,8 +233,8 @@ export class StoredSurvivors implements Survivors {
 
   #originOf({ clusterTag, revision = 0, lastRevision = revision }: Candidate): Origin | undefined {
     if (clusterTag === undefined) return undefined;
-    const branches = branchesOf(typeof this.#listing === 'object' ? this.#listing.generations : []);
-    const backedUp = branches.findLast((branch) => branch.clusterTag === clusterTag)?.lastWrite.revision ?? 0;
+    const histories = readHistories(typeof this.#listing === 'object' ? this.#listing.generations : []);
+    const backedUp = histories.findLast(({ newest }) => clusterTagOf(newest.name) === clusterTag)?.end.revision ?? 0;
     const seen = this.#compared.filter((each) => each.clusterTag === clusterTag).map((each) => each.lastRevision ?? 0);
     return { clusterTag, revision: lastRevision, lastRevision: Math.max(backedUp, ...seen) };
   }
@@ -250,16 +248,18 @@ export class StoredSurvivors implements Survivors {
     return { revision, voters: voters.map(listedOf) };
   }
 
-  #fromBackup(target: Target, member: NewMember): Promise<Restored> {
+  #fromBackup(target: Target, member: NewMember, tolerated: readonly 'missing'[] = []): Promise<Restored> {
     const read = async (store: ObjectStore): Promise<Restored> => {
       let voters: ListedMember[] = [];
       const { revision, warnings } = await restoreBackup({
         ...member,
         store,
+        url: backupUrlOf(this.#settings),
         ...anyKeyOf(this.#keys),
         access,
         exact: false,
         target,
+        tolerated,
         revisionSeen: this.#revisionMax,
         checkVoters: (found) => void (voters = found.map(listedOf)),
       });
@@ -323,12 +323,4 @@ function snapshotCandidate(source: string): Promise<Candidate> {
     ({ revision }) => ({ source, revision: Math.max(1, revision), detail: 'a snapshot file' }),
     (error: unknown) => ({ source, revision: undefined, detail: messageOf(error) }),
   );
-}
-
-function forkText(branches: readonly Branch[]): string {
-  const texts = branches.map(({ newest, origins: [origin] }) => {
-    const from = origin && `, restored from revision ${origin.revision} of cluster …${origin.clusterTag}`;
-    return `generation ${newest.generation.text} (${stateText(newest.end)}${from ?? ''})`;
-  });
-  return `several histories in the backup continued side by side: ${texts.join(' and ')}`;
 }

@@ -2,19 +2,18 @@
 import { Readable } from 'node:stream';
 import type { CommandModule, Options } from 'yargs';
 import type { Generation } from '#adapters/backup/catalog.ts';
-import { keyId, readBackupKey, type BackupKey } from '#adapters/backup/key.ts';
+import { keyId, NO_KEY, readBackupKey, type BackupKey } from '#adapters/backup/key.ts';
 import { warnOfMove, writeMoveNotice } from '#adapters/backup/move-notice.ts';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { redactUrl } from '#core/base/redact-url.ts';
-import { shadowingText, type Shadowing } from '#adapters/backup/shadowing.ts';
-import type { Target } from '#adapters/backup/target.ts';
+import { RivalHistories, type Target } from '#adapters/backup/target.ts';
 import { COMMANDS } from '#adapters/config/commands.ts';
 import type { DirectoryAccess } from '#core/ports/directory-access.ts';
 import { openForReading } from '../../cluster/read-backup.ts';
 import type { Output } from '../subcommands.ts';
 import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, type Args } from './command-parts.ts';
-import { NO_KEY, withLocalBackup } from './local-backup.ts';
+import { withLocalBackup } from './local-backup.ts';
 import { parseTimeMs } from './parse-time.ts';
 import type { BackedUpState, RestoreBackupOptions, Restored } from '#member/restore/restore-backup.ts';
 import { exitOnSignal } from '../temporary-files.ts';
@@ -52,7 +51,21 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
         .positional('url', URL_ARGUMENT)
         .options({
           'key-file': KEY_OPTION,
-          check: { type: 'boolean', default: false, describe: 'read every object and report damage' },
+          check: {
+            type: 'boolean',
+            default: false,
+            describe: 'read every object, and fail unless the newest state can be restored',
+          },
+          dismiss: {
+            type: 'string',
+            conflicts: ['begin-anew', 'probe'],
+            describe: 'give up the history of this generation, which competes with another',
+          },
+          'begin-anew': {
+            conflicts: 'probe',
+            type: 'boolean',
+            describe: 'let the cluster write to this destination although its backup there is lost',
+          },
           probe: { type: 'boolean', describe: 'instead of listing, check that this user can list and write there' },
           // For `configure`, which writes the notice as the service's user.
           'moved-to': { type: 'string', hidden: true },
@@ -67,6 +80,8 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
         const args = writes && given['url'] !== undefined ? given : await withLocalBackup(given, 'url');
         const url = text(args, 'url');
         if (args['probe'] === true) return withStore(url, probe, openObjectStore);
+        if ('dismiss' in args) return (await import('./history-commands.ts')).dismiss(url, text(args, 'dismiss'));
+        if (args['begin-anew'] === true) return (await import('./history-commands.ts')).beginAnew(url);
         if (writes) {
           await withStore(url, (store) => writeMoveNotice(store, url, text(args, 'moved-to')), openObjectStore);
           return 'The move is recorded.';
@@ -75,10 +90,11 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
           const { backupsText, listBackups } = await import('./list-backups.ts');
           const check = args['check'] === true;
           const [key, ...otherKeys] = keysOf(args);
-          const warn = (problem: string): void => output.error(`Warning: ${problem}`);
-          const lines = await listBackups({ store, key, otherKeys, check, warn });
+          const { lines, problems, remarks } = await listBackups({ store, key, otherKeys, check, url: redactUrl(url) });
+          for (const remark of remarks) output.error(`Warning: ${remark}`);
+          for (const problem of problems) output.error(`${check ? 'Error' : 'Warning'}: ${problem}`);
           if (lines.length === 0) await checkEmpty(store, url, check);
-          isIntact = !check || lines.every(({ state }) => state === 'ok');
+          isIntact = !check || (problems.length === 0 && lines.every(({ state }) => state === 'ok'));
           return backupsText(lines, text(args, 'write-out') === 'json' ? 'json' : 'table');
         });
       });
@@ -139,29 +155,15 @@ function restoring(
             const exact = args['exact'] === true;
             const keys = keyOptions(keysOf(args));
             exitOnSignal();
-            const options = { ...member, ...keys, store, target, exact, onShadowing: askForGeneration };
+            const options = { ...member, ...keys, store, url: text(args, 'from'), target, exact };
             const restored = await restoreBackup({ ...options, access: await access() });
             for (const warning of restored.warnings) output.error(`Warning: ${warning}`);
-            warnOfFuture(target, (line) => output.error(`Warning: ${line}`));
             return restoredText(restored, member.dataDir);
           });
         }),
       );
     },
   };
-}
-
-export function warnOfFuture({ timeMs = 0 }: Target, warn: (line: string) => void): void {
-  if (timeMs > Date.now())
-    warn(`--at-time ${new Date(timeMs).toISOString()} is in the future: check the date and the time zone`);
-}
-
-function askForGeneration(shadowing: Shadowing): never {
-  const { newest, shadowed } = shadowing;
-  throw new Error(
-    `${shadowingText(shadowing)}: choose --generation=${shadowed.generation.text} for the earlier data, ` +
-      `or --generation=${newest.generation.text} for the newest state`,
-  );
 }
 
 /** Also names the alternative generations, in case the operator meant one of them. */
@@ -193,6 +195,9 @@ export function withBackupAt<T>(url: string, output: Output, body: (store: Objec
     const warned = warnOfMove(store, url, (line) => output.error(`Warning: ${line}`));
     try {
       return await body(store);
+    } catch (error) {
+      // Only here is the URL known, which the advice needs.
+      throw error instanceof RivalHistories ? new RivalHistories(error.rivals, redactUrl(url)) : error;
     } finally {
       await warned;
     }

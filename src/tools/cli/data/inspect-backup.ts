@@ -1,9 +1,16 @@
 /** `inspect --backup`: compares a stopped member's data with a backup. It reads only the listing, so it needs no key. */
-import { latestChain, newestChain, type Generation } from '#adapters/backup/catalog.ts';
+import type { Generation } from '#adapters/backup/catalog.ts';
+import {
+  contenders,
+  newestRestorable,
+  readHistories,
+  rivalryText,
+  stateText,
+  type History,
+} from '#adapters/backup/histories.ts';
 import { compareWithBackup, type Comparison } from '#adapters/backup/lineage.ts';
 import type { Mark } from '#adapters/backup/names.ts';
 import { redactUrl } from '#core/base/redact-url.ts';
-import { findShadowing, shadowingText, stateText, type Shadowing } from '#adapters/backup/shadowing.ts';
 import { DataDirectory } from '#member/bootstrap/directory/data-directory.ts';
 import { ALL } from '#member/bootstrap/directory/markers.ts';
 import { lockIdle } from '#member/offline/idle-directory.ts';
@@ -16,7 +23,8 @@ import { listGenerations } from '../../cluster/read-backup.ts';
 export interface InspectedBackup extends Comparison {
   /** Without credentials. */
   readonly url: string;
-  readonly shadowing: Shadowing | undefined;
+  /** The current history, or several that compete. */
+  readonly open: readonly History[];
   readonly generations: readonly Generation[];
 }
 
@@ -26,13 +34,15 @@ type Survivor = DirectoryPaths & DirectorySummary;
 export async function inspectBackup(location: string, idleMs?: number): Promise<InspectedBackup> {
   const url = redactUrl(location);
   const generations = await listGenerations(location, idleMs);
-  const chain = latestChain(generations.flatMap((generation) => newestChain(generation) ?? []));
+  const histories = readHistories(generations);
+  const chain = newestRestorable(histories);
   if (chain === undefined) throw new Error(`no backup found at ${url}: check the URL, and that its volume is mounted`);
-  return { url, newer: 'unknown', chain, shadowing: findShadowing(generations), generations };
+  return { url, newer: 'unknown', chain, open: contenders(histories), generations };
 }
 
 export async function compareBackup(backup: InspectedBackup, survivor: Survivor | undefined): Promise<InspectedBackup> {
-  return { ...backup, ...(survivor && (await compareDirectory(backup.generations, survivor))) };
+  if (survivor === undefined || backup.open.length > 1) return backup;
+  return { ...backup, ...(await compareDirectory(backup.generations, survivor)) };
 }
 
 async function compareDirectory(
@@ -60,13 +70,18 @@ async function compareDirectory(
   }
 }
 
-export function backupLines({ url, chain, shadowing }: InspectedBackup): string[] {
+export function backupLines({ url, chain, open }: InspectedBackup): string[] {
   const state = `backup at ${url}: ${stateText(chain.end)} in generation ${chain.generation.text}`;
-  return shadowing === undefined ? [state] : [state, `warning: ${shadowingText(shadowing)}`];
+  return open.length > 1 ? [`${url}: ${rivalryText(open)}`] : [state];
 }
 
-export function backupJson({ url, newer, chain: { generation, end }, shadowing }: InspectedBackup): object {
+export function backupJson({ url, newer, chain: { generation, end }, open }: InspectedBackup): object {
   const { term, index, revision, timeMs } = end;
   const state = { generation: generation.text, term, index, revision, time: new Date(timeMs).toISOString() };
-  return { url, newer, ...state, shadowedGeneration: shadowing?.shadowed.generation.text };
+  return {
+    url,
+    newer,
+    ...state,
+    rivalGenerations: open.length > 1 ? open.map(({ newest }) => newest.text) : undefined,
+  };
 }

@@ -2,14 +2,21 @@
 import { messageOf } from '#core/base/thrown.ts';
 import {
   chainFrom,
-  lastRestorePoint,
-  newestChain,
   type Chain,
   type Generation,
   type StoredLog,
   type StoredSnapshot,
 } from '#adapters/backup/catalog.ts';
 import { JUMP_TOLERANCE_MS } from '#adapters/backup/clock-records.ts';
+import { gapsOf, gapText, unreachableEnd } from '#adapters/backup/gaps.ts';
+import {
+  contenders,
+  dismissalAdvice,
+  historyOf,
+  readHistories,
+  rivalryText,
+  type History,
+} from '#adapters/backup/histories.ts';
 import { keyId, type BackupKey } from '#adapters/backup/key.ts';
 import { ObjectMissing, type ObjectStore } from '#adapters/backup/object-store.ts';
 import { LIST_ATTEMPTS, chainEntries, listBackup, readObject, type BackupSource } from '#adapters/backup/read-chain.ts';
@@ -20,6 +27,8 @@ import { textTable } from '../write-out.ts';
 /** A snapshot, and the range of restore points that the log after it provides. */
 export interface BackupLine {
   readonly generation: string;
+  /** The standing of the generation's history. `open` ones compete, or hold no data. */
+  readonly history: History['state'] | 'current';
   readonly from: string;
   readonly to: string;
   readonly fromRevision: number;
@@ -47,37 +56,63 @@ export interface ListBackupsOptions {
   readonly key: BackupKey | undefined;
   /** Encryption keys of other generations. An undefined element allows unencrypted generations to be checked. */
   readonly otherKeys?: readonly (BackupKey | undefined)[];
-  /** Called for each generation whose newest objects cannot be restored. No line shows these objects. */
-  readonly warn?: (problem: string) => void;
+  /** Without credentials. */
+  readonly url: string;
   /** Read every object that a restore may need. */
   readonly check: boolean;
 }
 
-/** Returns one line per snapshot, oldest first. */
-export async function listBackups(options: ListBackupsOptions): Promise<BackupLine[]> {
-  const { store, key, otherKeys = [], check, warn } = options;
+export interface BackupListing {
+  /** One for each snapshot, oldest first. */
+  readonly lines: readonly BackupLine[];
+  /** Why a restore of the newest state would fail. */
+  readonly problems: readonly string[];
+  /** Earlier states that cannot be restored. */
+  readonly remarks: readonly string[];
+}
+
+type ChainLine = Omit<BackupLine, 'history'>;
+
+export async function listBackups(options: ListBackupsOptions): Promise<BackupListing> {
+  const { store, key, otherKeys = [], check, url } = options;
   const source: BackupSource = { store, key, signal: new AbortController().signal };
-  const generations = await listBackup(source);
-  for (const problem of generations.flatMap(unreachableEnd)) warn?.(problem);
-  const chains = generations.flatMap(chainsOf);
-  if (!check) return chains.map((chain) => ({ ...lineOf(chain), state: 'not read' }));
+  let generations = await listBackup(source);
+  // During a merge, a listing may have neither the parts nor the merged object.
+  if (Object.values(findingsOf(readHistories(generations), url)).flat().length > 0)
+    generations = await listBackup(source);
+  const histories = readHistories(generations);
+  const [current, rival] = contenders(histories);
   const lines: BackupLine[] = [];
-  for (const chain of chains) {
+  for (const chain of generations.flatMap(chainsOf)) {
     const keys = [key, ...otherKeys].filter((each) => keyId(each) === chain.generation.name.key);
     const line =
-      keys.length === 0
-        ? { ...lineOf(chain), state: 'another key' }
-        : await checked({ ...source, key: keys[0] }, chain);
-    if (line !== undefined) lines.push(line);
+      check && keys.length > 0
+        ? await checked({ ...source, key: keys[0] }, chain)
+        : { ...lineOf(chain), state: check ? 'another key' : 'not read' };
+    const history = historyOf(histories, chain.generation) as History;
+    if (line !== undefined)
+      lines.push({ ...line, history: history === current && rival === undefined ? 'current' : history.state });
   }
-  return lines;
+  return { lines, ...findingsOf(histories, url) };
+}
+
+function findingsOf(histories: readonly History[], url: string): Omit<BackupListing, 'lines'> {
+  const open = contenders(histories);
+  const lacks = (history: History): string[] => [unreachableEnd(history) ?? []].flat();
+  const gaps = (history: History): string[] =>
+    gapsOf(history).map((gap) => `the history of ${history.newest.text} has a gap: ${gapText(gap)} cannot be restored`);
+  const kept = histories.filter(({ state }) => state !== 'dismissed');
+  return {
+    problems: [...(open.length > 1 ? [`${rivalryText(open)}: ${dismissalAdvice(url)}`] : []), ...open.flatMap(lacks)],
+    remarks: kept.flatMap((history) => [...gaps(history), ...(open.includes(history) ? [] : lacks(history))]),
+  };
 }
 
 /**
  * Reads the whole chain. The writer of a live backup may merge objects meanwhile, so a missing object causes a new
  * listing. Returns undefined if the snapshot has expired meanwhile.
  */
-async function checked(source: BackupSource, listed: ListedChain): Promise<BackupLine | undefined> {
+async function checked(source: BackupSource, listed: ListedChain): Promise<ChainLine | undefined> {
   let chain = listed;
   for (let attempt = 1; ; attempt++) {
     const state = await stateOf(source, chain);
@@ -101,13 +136,6 @@ async function stateOf(source: BackupSource, chain: Chain): Promise<string | Obj
   }
 }
 
-function unreachableEnd(generation: Generation): string[] {
-  const [last, chain] = [lastRestorePoint(generation), newestChain(generation)];
-  if (last === undefined || last.index === chain?.end.index) return [];
-  const problem = chain === undefined ? 'no snapshot' : `a gap after revision ${chain.end.revision}`;
-  return [`generation ${generation.text} has log objects up to revision ${last.revision}, but ${problem}`];
-}
-
 /** One chain per snapshot, ending at the next snapshot or at a gap. It takes one pass over the logs. */
 export function chainsOf(generation: Generation): ListedChain[] {
   const { snapshots, logs } = generation;
@@ -124,7 +152,7 @@ export function chainsOf(generation: Generation): ListedChain[] {
   });
 }
 
-function lineOf({ generation, snapshot, logs, end, clockJumps }: ListedChain): Omit<BackupLine, 'state'> {
+function lineOf({ generation, snapshot, logs, end, clockJumps }: ListedChain): Omit<ChainLine, 'state'> {
   return {
     generation: generation.text,
     from: new Date(snapshot.end.timeMs).toISOString(),
@@ -154,7 +182,7 @@ function clockJumpsOf(generation: Generation): Map<StoredSnapshot | undefined, C
 export async function backupsText(lines: readonly BackupLine[], format: 'json' | 'table'): Promise<string> {
   if (format === 'json') return JSON.stringify(lines);
   if (lines.length === 0) return 'no snapshot found: nothing can be restored';
-  const head = ['GENERATION', 'FROM', 'TO', 'REVISIONS', 'OBJECTS', 'SIZE', 'STATE'];
+  const head = ['GENERATION', 'FROM', 'TO', 'REVISIONS', 'OBJECTS', 'SIZE', 'STATE', 'HISTORY'];
   const rows = lines.map((line) => [
     line.generation,
     line.from,
@@ -163,6 +191,7 @@ export async function backupsText(lines: readonly BackupLine[], format: 'json' |
     String(line.objects),
     humanSize(line.bytes),
     line.state,
+    line.history,
   ]);
   const notes = lines.flatMap(({ generation, clockJumps = [] }) =>
     clockJumps.map(

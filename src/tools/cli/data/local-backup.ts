@@ -1,10 +1,9 @@
 /** On a member's machine, the commands that read a backup take its URL, keys and credentials from the member. */
+import { NO_KEY } from '#adapters/backup/key.ts';
 import type { Environment } from '../../cluster/settings-store.ts';
 import { localMember, rightsAdvice } from '../client/local-member.ts';
 import { text, type Args } from './command-parts.ts';
 
-/** As in --restore-key-files. */
-export const NO_KEY = 'none';
 const CREDENTIALS = /^AWS_(?:ACCESS_KEY_ID|PROFILE|SHARED_CREDENTIALS_FILE|WEB_IDENTITY_TOKEN_FILE)$/;
 
 /** Fills in the URL in the argument `name`, and --key-file. What the operator gives takes precedence. */

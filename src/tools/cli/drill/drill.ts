@@ -6,14 +6,12 @@ import { statfsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
-import { shadowingText, type Shadowing } from '#adapters/backup/shadowing.ts';
 import { EtcdError } from '#core/base/etcd-error.ts';
 import { humanSize } from '#core/base/human-size.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { DataDirectory } from '#member/bootstrap/directory/data-directory.ts';
 import { judgeDrill, type Reference, type RestoredCopy } from '../../doctor/drill.ts';
 import { known, Missing, type Observed } from '../../doctor/facts.ts';
-import { warning, type Finding } from '../../doctor/finding.ts';
 import type { MvccStore } from '#core/mvcc/store.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { startProgress } from '#adapters/platform/progress.ts';
@@ -66,7 +64,6 @@ interface Attempt {
   readonly reference: Observed<Reference>;
   readonly revision: number;
   readonly bytes: number;
-  readonly shadowing: Shadowing | undefined;
   /** Wall time of the listing. */
   readonly listedMs: number;
   /** Monotonic time at which the download began. */
@@ -115,8 +112,7 @@ async function run(options: Drill): Promise<DrillReport> {
     if (store.currentRev !== revision)
       throw new Error(`the backup names revision ${revision}, but holds ${store.currentRev}`);
     const copy = { revision, voterIds, detours: restored.warnings, ...(await hashLike(reference, store)) };
-    const finding = judgeDrill({ restored: copy, startRevision, reference });
-    const { status, evidence, next } = withShadowing(finding, attempt.shadowing);
+    const { status, evidence, next } = judgeDrill({ restored: copy, startRevision, reference });
     const { generation, timeMs } = restored;
     const [time, ageSeconds] = [new Date(timeMs).toISOString(), (attempt.listedMs - timeMs) / 1000];
     return {
@@ -129,19 +125,6 @@ async function run(options: Drill): Promise<DrillReport> {
   return withSnapshotStore(join(directory.databaseDir, ETCD_DATABASE_FILE), 'Opening', examine, dir);
 }
 
-/** A cluster that was bootstrapped by mistake equals its own backup, so the comparison alone would pass. */
-function withShadowing(finding: Finding, shadowing: Shadowing | undefined): Finding {
-  if (shadowing === undefined) return finding;
-  const evidence = `${finding.evidence}; ${shadowingText(shadowing)}`;
-  if (finding.status !== 'ok') return { ...finding, evidence };
-  const { newest, shadowed } = shadowing;
-  return warning(
-    evidence,
-    `if the cluster has lost its data, restore it with --generation=${shadowed.generation.text}; ` +
-      `if it was meant to start empty, drill with --generation=${newest.generation.text}`,
-  );
-}
-
 async function restoreCopy(
   { backup, cluster, dir }: Drill,
   dataDir: string,
@@ -149,7 +132,6 @@ async function restoreCopy(
   const status = cluster instanceof Missing ? undefined : known(await observe(cluster.status()));
   const progress = await startProgress('Reading the backup');
   let attempt: Attempt | undefined;
-  let shadowing: Shadowing | undefined;
   let readBytes = 0;
   let voterIds: bigint[] = [];
   const restored = await restoreBackup({
@@ -157,16 +139,14 @@ async function restoreCopy(
     ...backup,
     dataDir,
     exact: true,
-    tolerated: [],
     store: readOnly(backup.store, (bytes) => progress.update((readBytes += bytes) / (attempt as Attempt).bytes)),
-    onShadowing: (found) => void (shadowing = found),
     beforeDownload: async ({ snapshot, logs, end: { revision } }) => {
       const listedMs = Date.now();
       const bytes = logs.reduce((sum, log) => sum + log.bytes, snapshot.bytes);
       if (attempt === undefined) checkFreeSpace(dirname(dir), Math.max(bytes, status?.dbSizeInUse ?? 0));
       // The hash comes first, because the cluster may compact this revision during the restore.
       const reference = cluster instanceof Missing ? cluster : await observe(readReference(cluster, revision));
-      attempt = { reference, revision, bytes, shadowing, listedMs, startMs: performance.now() };
+      attempt = { reference, revision, bytes, listedMs, startMs: performance.now() };
       readBytes = 0;
     },
     checkVoters: (voters) => {

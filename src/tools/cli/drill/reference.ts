@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { lastRestorePoint } from '#adapters/backup/catalog.ts';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
 import { listBackup } from '#adapters/backup/read-chain.ts';
-import { findTarget, TargetError, type Target } from '#adapters/backup/target.ts';
+import { findTarget, RivalHistories, TargetError, type Target } from '#adapters/backup/target.ts';
 import type { Reference } from '../../doctor/drill.ts';
 import type { HashKVResponse } from '#core/gen/rpc.ts';
 import { observe } from '../doctor/prober.ts';
@@ -24,7 +24,7 @@ export async function awaitRevision(
       if ((lastRestorePoint(findTarget(generations, target).generation)?.revision ?? 0) >= revision) return;
     } catch (error) {
       // A cluster that has just started may still be writing its first snapshot.
-      if (!(error instanceof TargetError)) throw error;
+      if (!(error instanceof TargetError) || error instanceof RivalHistories) throw error;
     }
   }
 }

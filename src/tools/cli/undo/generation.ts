@@ -46,18 +46,18 @@ export async function currentGeneration(store: ObjectStore, cluster: LiveCluster
     if (isLastPoll) {
       throw new Error(
         `this cluster, at revision ${revision}, is not writing to this backup now, so the backup may be another cluster's: ` +
-          `check the URL, or choose one of its generations: ${generations.map(generationChoice).join(', ')}`,
+          `check the URL, or choose one of its generations: ${generations.map((each) => generationChoice(each)).join(', ')}`,
       );
     }
     await sleep(POLL_MS);
   }
 }
 
-export function namedGeneration(generations: readonly Generation[], name: string): Generation {
+export function namedGeneration(generations: readonly Generation[], name: string, flag = '--generation'): Generation {
   const named = generations.filter(({ text }) => text.startsWith(name));
   if (named.length === 1) return named[0] as Generation;
   throw new Error(
-    `--generation must name one generation of the backup: ${generations.map(generationChoice).join(', ')}`,
+    `${flag} must name one generation of the backup: ${generations.map((each) => generationChoice(each, flag)).join(', ')}`,
   );
 }
 
@@ -65,7 +65,7 @@ export function hasClusterId({ name }: Generation, clusterId: bigint): boolean {
   return name.tag.startsWith(generationTag(clusterId, ''));
 }
 
-export function generationChoice(generation: Generation): string {
+export function generationChoice(generation: Generation, flag = '--generation'): string {
   const { revision = 0, timeMs = 0 } = lastRestorePoint(generation) ?? {};
-  return `--generation=${generation.text} (up to revision ${revision} of ${new Date(timeMs).toISOString()})`;
+  return `${flag}=${generation.text} (up to revision ${revision} of ${new Date(timeMs).toISOString()})`;
 }

@@ -1,4 +1,5 @@
 /** Formatting that `quorate undo` and `quorate history` share. */
+import { shellWord } from '#core/base/shell-word.ts';
 import { text, type Args } from '../data/command-parts.ts';
 
 export function isJson(args: Args): boolean {
@@ -7,9 +8,7 @@ export function isJson(args: Args): boolean {
 
 /** Quotes the values of options, because operators paste them into a shell. */
 export function shellText(options: readonly string[]): string {
-  const quoted = (value: string): string =>
-    /^[\w./:@,-]+$/.test(value) ? value : `'${value.replaceAll("'", String.raw`'\''`)}'`;
-  return options.map((option) => option.replace(/(?<==).*/s, quoted)).join(' ');
+  return options.map((option) => option.replace(/(?<==).*/s, shellWord)).join(' ');
 }
 
 /** To the second. A time that comes from a stored value may be out of range. */

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { parse, stringify } from 'yaml';
 import { minorOf } from '#core/membership/versions.ts';
 import { findOption, isOwnOption } from '#adapters/config/options.ts';
-import { shellWord } from '../host.ts';
+import { shellWord } from '#core/base/shell-word.ts';
 import { backupVariables } from '../settings.ts';
 import { isQuorateImage, readAdoption, type EtcdRelease } from './adoption.ts';
 import { CLUSTER_STATE } from './edits.ts';

@@ -5,7 +5,7 @@ import { codeOf, messageOf } from '#core/base/thrown.ts';
 import { MEMBER_DIR } from '#member/bootstrap/directory/data-directory.ts';
 import type { Installed } from '../config-file.ts';
 import { hasData, treeBytes } from '../files.ts';
-import { shellWord } from '../host.ts';
+import { shellWord } from '#core/base/shell-word.ts';
 import { checkDiskSpace, nearestExisting } from '../preflight.ts';
 import { Refusal } from '../steps.ts';
 import type { MemberView } from '../view.ts';

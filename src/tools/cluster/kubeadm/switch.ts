@@ -16,7 +16,7 @@ import { lowerSoleVoter, settleMigration } from '#member/offline/lower-version.t
 import { convertToEtcd } from '#member/offline/to-etcd/convert.ts';
 import { areComparable } from '../../doctor/integrity.ts';
 import { SECRET, writeFile } from '../files.ts';
-import { shellWord } from '../host.ts';
+import { shellWord } from '#core/base/shell-word.ts';
 import { Refusal, retry, type Step } from '../steps.ts';
 import { hasQuorateData, updateAdoption, type Side, type Switch } from './adoption.ts';
 import { runsQuorate } from './checks.ts';

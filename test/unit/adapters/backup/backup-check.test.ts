@@ -43,7 +43,7 @@ async function withBackup(store = MemoryStore.reliable(), history = new History(
   return { store, history, leader, commit };
 }
 
-test.for(['', 'snapshot-', 'log-'])(
+test.for(['snapshot-', 'log-'])(
   'the writer\'s check detects that objects matching "%s" were deleted, and replaces them',
   async (part) => {
     const { store, history, leader } = await withBackup();
@@ -56,10 +56,26 @@ test.for(['', 'snapshot-', 'log-'])(
   },
 );
 
-test("the writer's check detects that a restore would choose another cluster's backup", async () => {
+test("the writer's check detects an emptied destination, to which it no longer writes", async () => {
+  const { store, leader } = await withBackup();
+  store.removeAll('');
+  await expect.poll(checkOf(leader, store).problems).toEqual(['history-lost']);
+  expect(store.size).toBe(0);
+});
+
+test("the writer's check detects an archived object", async () => {
+  const { store, leader } = await withBackup();
+  const list = store.list.bind(store);
+  store.list = async function* (...args) {
+    for await (const object of list(...args)) yield { ...object, isArchived: object.name.includes('/snapshot-') };
+  };
+  expect(await checkOf(leader, store).problems()).toEqual(['archived']);
+});
+
+test("the writer's check detects another cluster's open history", async () => {
   const { store, leader } = await withBackup();
   await withBackup(store, new History('b'));
-  expect(await checkOf(leader, store).problems()).toEqual(['superseded']);
+  expect(await checkOf(leader, store).problems()).toEqual(['shadowing']);
 });
 
 test("the writer's check detects log objects of a diverged cluster in its own generation", async () => {

@@ -1,16 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import {
   coveredLogs,
-  expired,
   lastRestorePoint,
   mergeable,
   newestChain,
   readCatalog,
   type Generation,
-  type RetentionRules,
 } from '#adapters/backup/catalog.ts';
 import { objectText, type GenerationName } from '#adapters/backup/names.ts';
-import { findTarget, otherChoices, type Target } from '#adapters/backup/target.ts';
+import { expired, type RetentionRules } from '#adapters/backup/retention.ts';
+import { findTarget, otherChoices, RivalHistories, type Target } from '#adapters/backup/target.ts';
 
 /** Parses `s10` or `l11-20` into an object. Its revision is 10 times the index, and its time 1,000 times. */
 function object(text: string): { name: string; bytes: number } {
@@ -84,17 +83,15 @@ describe('choosing what to restore', () => {
     expect(() => at(9_999)).toThrow('does not hold');
   });
 
-  test('a cluster that kept running is preferred to a test restore of it, unless the target selects the test restore', () => {
+  test('of a cluster that kept running and a test restore of it, only one that alone holds the target is chosen', () => {
     const generations = catalog('s10', 'l11-20', 'l21-30', '2:s5@15000', '2:l6-9@16000');
     const from = (target: Target): [number, number[]] => {
       const chain = findTarget(generations, target);
       const others = otherChoices(generations, target, chain);
       return [chain.generation.name.number, others.map(({ generation }) => generation.name.number)];
     };
-    expect(from({})).toEqual([1, [2]]);
-    expect(from({ timeMs: 25_000 })).toEqual([1, [2]]);
-    expect(from({ timeMs: 99_000 })).toEqual([1, [2]]);
-    expect(from({ timeMs: 15_500 })).toEqual([2, [1]]);
+    for (const target of [{}, { timeMs: 15_500 }, { timeMs: 99_000 }, { generation: 'g0' }])
+      expect(() => from(target)).toThrow(RivalHistories);
     expect(from({ timeMs: 12_000 })).toEqual([1, []]);
     expect(from({ revision: 60 })).toEqual([2, []]);
     expect(from({ revision: 300 })).toEqual([1, []]);
@@ -114,7 +111,7 @@ describe('choosing what to restore', () => {
   });
 
   test('a generation without a snapshot is skipped', () => {
-    expect(findTarget(catalog('s10', '2:l1-9'), {}).generation.name.number).toBe(1);
+    expect(findTarget(catalog('s10', '2:l1-9@20000'), {}).generation.name.number).toBe(1);
     expect(() => findTarget(catalog('2:l1-9'), {})).toThrow('not complete yet, or was deleted');
     expect(() => findTarget([], {})).toThrow('no backup found');
   });
@@ -180,8 +177,8 @@ describe('merging and retention', () => {
     expect(gone([...beside, ...catalog('3:s1@90000')], 3, 95_000)).toEqual([]);
     expect(gone([...beside, ...catalog('3:s1@90000')], 3, 101_000)).toEqual(['l11-40', 's10', 'l6-9', 's5']);
     // The first snapshot may still be uploading.
-    const without = catalog('l1-20', 'l21-30', '2:s1@25000');
-    expect(gone(without, 2, 35_000)).toEqual(['l1-20']);
+    expect(gone(catalog('l1-20', 'l21-30', '2:s1@25000'), 2, 35_000)).toEqual([]);
+    expect(gone(catalog('l1-20', 'l21-30', '2:s1@31000'), 2, 45_000)).toEqual(['l1-20', 'l21-30']);
   });
 
   test('while an earlier generation exists, an old snapshot of the current one is kept beyond keepSnapshots, to replace it later', () => {
@@ -192,8 +189,16 @@ describe('merging and retention', () => {
     expect(gone(24_000, 's10', '2:s1@20000', ...later)).toEqual(['s2']);
     expect(gone(30_000, 's10', '2:s1@20000', '2:s3@29000')).toEqual(['s10']);
     expect(gone(30_000, '2:s1@20000', '2:s3@29000')).toEqual(['s1']);
-    // The earlier cluster keeps running: one old snapshot is always kept, but not the entire log since the first.
-    expect(gone(31_000, 's10@31000', '2:s1@20000', '2:s3@29000', '2:s4@30000', '2:s5@31000')).toEqual(['s4']);
-    expect(gone(39_000, 's10@39000', '2:s1@20000', '2:l2-3@29000', '2:s3@29000', '2:s9@39000')).toEqual(['l2-3', 's1']);
+    // The earlier cluster keeps running, so no snapshot will replace it.
+    expect(gone(31_000, 's10@31000', '2:s1@20000', '2:s3@29000', '2:s4@30000', '2:s5@31000')).toEqual([
+      's1',
+      's3',
+      's4',
+    ]);
+    expect(gone(39_000, 's10@39000', '2:s1@20000', '2:l2-3@29000', '2:s3@29000', '2:s9@39000')).toEqual([
+      'l2-3',
+      's1',
+      's3',
+    ]);
   });
 });

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { readCatalog } from '#adapters/backup/catalog.ts';
 import { objectText, parseObjectName } from '#adapters/backup/names.ts';
+import { supersede } from '#adapters/backup/lineage.ts';
 import { clockWarnings, findTarget } from '#adapters/backup/target.ts';
 import { ClockRig, DAY_MS, HOUR_MS, SECOND_MS, YEAR_MS, type Point } from './clock-rig.ts';
 import { History } from './test-member.ts';
@@ -142,7 +143,7 @@ describe('retention with clock jumps', () => {
       await rig.write(DAY_MS);
       await rig.stop(member);
       rig.history = new History('b');
-      rig.lead({ offsetMs });
+      rig.lead({ offsetMs }, { superseded: supersede(rig.generations) });
       await rig.write(6.5 * DAY_MS);
       expect(rig.generations).toHaveLength(2);
       expect(findTarget(rig.generations, {}).generation.name.number).toBe(2);
@@ -203,14 +204,14 @@ test('a generation with timestamps in the future does not hide the next generati
     await rig.stop(member);
   }
   rig.history = new History('b');
-  rig.lead({ offsetMs: 0 });
+  rig.lead({ offsetMs: 0 }, { superseded: supersede(rig.generations) });
   expect(rig.outcomes(await rig.write(5 * SECOND_MS))).toEqual(['right']);
   for (const target of [{}, { timeMs: rig.nowMs + 10 * SECOND_MS }]) {
     expect(findTarget(rig.generations, target).generation.name.number).toBe(2);
   }
 });
 
-test('a restore prefers the original cluster that wrote last to a test restore that only idled for longer', async () => {
+test('a restore does not take a test restore that idled for longer than the original cluster wrote', async () => {
   const rig = new ClockRig(COARSE_MS);
   const [original, history] = [rig.lead({ offsetMs: 0 }), rig.history];
   await rig.write(HOUR_MS);
@@ -221,7 +222,7 @@ test('a restore prefers the original cluster that wrote last to a test restore t
   await rig.write(HOUR_MS);
   await rig.stop(original);
   await rig.idle(5 * HOUR_MS);
-  expect(findTarget(rig.generations, {}).generation.name.number).toBe(1);
+  expect(() => findTarget(rig.generations, {})).toThrow('2 histories with data');
 });
 
 test('a leader that stops after a leadership transfer backs up the rest of its own term, and nothing of the next', async () => {
@@ -274,7 +275,7 @@ describe('a backup of an earlier release, whose timestamps stuck after the clock
   });
 });
 
-test('the object name pattern of earlier releases skips only the clock record, and still finds the newest state', async () => {
+test('the object name pattern of earlier releases skips only the clock record and the history record, and still finds the newest state', async () => {
   const [rig, machine] = [new ClockRig(SECOND_MS), { offsetMs: 0 }];
   rig.lead(machine);
   await rig.write(2 * SECOND_MS);
@@ -282,6 +283,6 @@ test('the object name pattern of earlier releases skips only the clock record, a
   await rig.write(2 * SECOND_MS);
   const known = /\/(snapshot|log)-((?:\d{16}-){1,2})(\d+)-(\d+)-(\d+)-(?:none|(\d+)\.([0-9a-f]{16}))$/;
   const objects = [...rig.store.objects.keys()].filter((name) => known.test(name)).map((name) => ({ name, bytes: 1 }));
-  expect(rig.store.size - objects.length).toBe(1);
+  expect(rig.store.size - objects.length).toBe(2);
   expect(findTarget(readCatalog(objects), {}).end.index).toBe(rig.history.last);
 });

@@ -8,7 +8,7 @@ import { silentLogger, type Logger } from '#core/ports/logger.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { PLAIN_CODEC, readPlainChain, type ReadState } from '../../../support/plain-backup.ts';
 import { MemoryStore } from './memory-store.ts';
-import { History, TestMember } from './test-member.ts';
+import { History, TestMember, type TestMemberOptions } from './test-member.ts';
 
 export const SECOND_MS = 1000;
 export const HOUR_MS = 3600 * SECOND_MS;
@@ -47,7 +47,7 @@ export class ClockRig {
   }
 
   /** Starts a process on the machine, as a follower. */
-  start(machine: Machine): TestMember {
+  start(machine: Machine, own: TestMemberOptions = {}): TestMember {
     const startMs = this.#time.nowMs;
     const clock: Clock = {
       wallMs: () => this.nowMs + machine.offsetMs,
@@ -57,15 +57,15 @@ export class ClockRig {
     };
     const record = (message: string): void => void this.lines.push(message);
     const logger: Logger = { ...silentLogger, warn: record, error: record };
-    const options = { settings: this.#settings, clock, logger, codec: PLAIN_CODEC };
+    const options = { settings: this.#settings, clock, logger, codec: PLAIN_CODEC, ...own };
     const member = new TestMember(this.history, this.store, options);
     member.apply();
     this.#members.add(member);
     return member;
   }
 
-  lead(machine: Machine): TestMember {
-    const member = this.start(machine);
+  lead(machine: Machine, own: TestMemberOptions = {}): TestMember {
+    const member = this.start(machine, own);
     this.history.commit();
     member.lead();
     return member;

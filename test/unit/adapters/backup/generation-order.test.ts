@@ -1,9 +1,11 @@
 /** Which generation holds the newest state, when a deposed leader writes after its successor has begun another. */
 import { describe, expect, test } from 'vitest';
-import { expired, readCatalog, type Generation } from '#adapters/backup/catalog.ts';
+import { readCatalog, type Generation } from '#adapters/backup/catalog.ts';
 import { clockRecordText, type ClockRecord, type Stamp } from '#adapters/backup/clock-records.ts';
+import type { LocalRecord } from '#adapters/backup/local-record.ts';
 import { objectText } from '#adapters/backup/names.ts';
-import { findTarget, type Target } from '#adapters/backup/target.ts';
+import { expired } from '#adapters/backup/retention.ts';
+import { findTarget, RivalHistories, type Target } from '#adapters/backup/target.ts';
 import { timelineOf } from '#adapters/backup/timeline.ts';
 import type { Entry } from '#core/gen/raftpb.ts';
 import { ClockRig, HOUR_MS, SECOND_MS } from './clock-rig.ts';
@@ -28,8 +30,8 @@ function restoredIndex(generations: readonly Generation[], target: Target = {}):
   return cut?.knownIndex ?? end.index;
 }
 
-/** The first two belong to one cluster. */
-const [OLD, NEW, FOREIGN] = ['c1c10001', 'c1c10002', 'f0f00003'];
+/** The first three belong to one cluster. */
+const [OLD, NEW, OWN, FOREIGN] = ['c1c10001', 'c1c10002', 'c1c10003', 'f0f00003'];
 const BEFORE_PAUSE: Written[] = [
   { index: 21, term: 2, timeMs: 2000 },
   { first: 22, index: 22, term: 2, timeMs: 3000 },
@@ -73,28 +75,32 @@ describe("the successor's state stays the newest if a deposed leader writes late
       ...generation(1, OLD, ...BEFORE_PAUSE, LATE_LOG),
       ...generation(2, NEW, ...SUCCESSOR),
       // Its snapshot is missing, so the second generation still holds the newest restorable state.
-      ...generation(3, FOREIGN, { first: 1, index: 1, term: 1, timeMs: 9000 }),
+      ...generation(3, OWN, { first: 35, index: 35, term: 5, timeMs: 9000 }),
     ]);
-    const rules = { nowMs: 99_000, keepMs: 10_000, keepSnapshots: 0, observed: { index: 1, term: 1, agoMs: 90_000 } };
-    const gone = expired(generations, { number: 3, tag: FOREIGN, key: 'plain' }, rules);
+    const rules = { nowMs: 99_000, keepMs: 10_000, keepSnapshots: 0, observed: { index: 35, term: 5, agoMs: 90_000 } };
+    const gone = expired(generations, { number: 3, tag: OWN, key: 'plain' }, rules);
     expect([...new Set(gone.map(({ name }) => name.slice(0, 9)))]).toEqual(['g00000001']);
   });
 });
 
-describe('a restore prefers a cluster that keeps writing', () => {
+describe('a restore refuses to choose between a cluster that keeps writing', () => {
   const running = generation(1, OLD, ...BEFORE_PAUSE, LATE_LOG);
 
-  test('to another cluster with a higher term and index', () => {
-    expect(restoredIndex(readCatalog([...running, ...generation(2, FOREIGN, ...SUCCESSOR)]))).toBe(25);
+  test('and another cluster with a higher term and index', () => {
+    expect(() => restoredIndex(readCatalog([...running, ...generation(2, FOREIGN, ...SUCCESSOR)]))).toThrow(
+      RivalHistories,
+    );
   });
 
   test.each([
     ['its log starts over', { index: 3, term: 2, revision: 22 }],
     ['it was forced from a copy of the disk', { index: 24, term: 3 }],
     ['its revision was raised', { index: 32, term: 4, revision: 1_000_000_050 }],
-    ['it began empty', { index: 32, term: 4, revision: 1 }],
-  ])('to a copy with the same cluster ID: %s', (_name, start) => {
-    expect(restoredIndex(readCatalog([...running, ...generation(2, NEW, { ...start, timeMs: 5000 })]))).toBe(25);
+    ['it began empty', { index: 32, term: 4, revision: 2 }],
+  ])('and a copy with the same cluster ID: %s', (_name, start) => {
+    expect(() => restoredIndex(readCatalog([...running, ...generation(2, NEW, { ...start, timeMs: 5000 })]))).toThrow(
+      RivalHistories,
+    );
   });
 });
 
@@ -113,8 +119,11 @@ test('if leaders alternate between two generations, a time is restored from the 
 
 describe('with real writers and correct clocks', () => {
   /** Elects a member. With `isPurged`, its log does not reach back to the end of the backup. */
-  async function elect(rig: ClockRig, { isPurged = false } = {}): Promise<TestMember> {
-    const member = rig.lead({ offsetMs: 0 });
+  async function elect(
+    rig: ClockRig,
+    { isPurged = false, record }: { isPurged?: boolean; record?: LocalRecord | undefined } = {},
+  ): Promise<TestMember> {
+    const member = rig.lead({ offsetMs: 0 }, { record });
     if (isPurged) member.releasedIndex = rig.history.last;
     await rig.idle(SECOND_MS);
     return member;
@@ -124,7 +133,7 @@ describe('with real writers and correct clocks', () => {
     const rig = new ClockRig(SECOND_MS);
     const deposed = await elect(rig);
     rig.history.commit();
-    await elect(rig, { isPurged: true });
+    await elect(rig, { isPurged: true, record: deposed.record });
     await rig.idle(3 * SECOND_MS);
     const { index, term } = rig.history.entries[2] as Entry;
     deposed.applyThrough(index);

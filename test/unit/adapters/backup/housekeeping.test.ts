@@ -94,7 +94,7 @@ test("a cluster that starts empty keeps the previous cluster's backup, even with
   await member.writer.stop();
 });
 
-test.each(['/snapshot-', '/log-', ''])('a new snapshot is written if objects matching "%s" disappear', async (part) => {
+test.each(['/snapshot-', '/log-'])('a new snapshot is written if objects matching "%s" disappear', async (part) => {
   const rig = new ClockRig(HOUR_MS / 8);
   const { writer } = rig.lead({ offsetMs: 0 });
   await rig.write(HOUR_MS / 2);
@@ -149,7 +149,9 @@ test.each([
   await writer.stop();
   expect(writer.totals).toMatchObject({ damagedObjects: 1, failures: 0, snapshots: 1 });
   expect(lines).toContain('a log object of the backup is damaged: writing a new snapshot');
-  const states = (await listBackups({ store, key: undefined, check: true })).map(({ state }) => state);
+  const states = (await listBackups({ store, key: undefined, check: true, url: 'URL' })).lines.map(
+    ({ state }) => state,
+  );
   expect(states).toEqual([expect.stringContaining('damaged'), 'ok']);
   expect(await restorableTo(store)).toBe(history.last);
   // The objects on either side of it are still merged.
@@ -163,7 +165,7 @@ test.each(['/snapshot-', '/log-', '/'])(
     const { writer } = rig.lead({ offsetMs: 0 });
     await rig.write(5 * HOUR_MS);
     rig.store.unlisted = part;
-    const names = [...rig.store.objects.keys()];
+    const names = [...rig.store.objects.keys()].filter((name) => !name.includes('/history-'));
     await rig.write(5 * HOUR_MS);
     expect(names.filter((name) => !rig.store.objects.has(name))).toEqual([]);
     expect(writer.isListingIncomplete).toBe(true);
@@ -203,7 +205,7 @@ test('while the store damages new snapshots, the last intact one is kept past it
   const { totals } = member.writer;
   const heal = damageNew(store, (name) => name.includes('/snapshot-') && totals.snapshots > 0);
   const states = async (): Promise<string[]> =>
-    (await listBackups({ store, key: undefined, check: true })).map(({ state }) => state);
+    (await listBackups({ store, key: undefined, check: true, url: 'URL' })).lines.map(({ state }) => state);
   await write('a snapshot', history, member, () => totals.snapshots > 0);
   const first = (await list(store))[0]?.snapshots[0]?.name as string;
   await write('damaged snapshots', history, member, () => totals.damagedObjects >= 2);

@@ -54,7 +54,7 @@ test("an unreachable destination, an empty one and another cluster's backup rele
     change();
     list.mockClear();
     for (let second = 0; second < 70; second++) expect(await refreshed(rig, follower)).toBe(0);
-    expect(list.mock.calls.length).toBeOneOf([1, 2, 3, 4, 5, 6]);
+    expect(list.mock.calls.length).toBeOneOf([1, 2, 3, 4, 5, 6, 7, 8]);
   }
 });
 

@@ -2,6 +2,8 @@
 import { crc32 } from 'node:zlib';
 import { StoreArchive } from '#adapters/backup/archive.ts';
 import { newestChain } from '#adapters/backup/catalog.ts';
+import type { Superseded } from '#adapters/backup/lineage.ts';
+import type { LocalRecord } from '#adapters/backup/local-record.ts';
 import type { AppliedPoint, BackedUpMember } from '#adapters/backup/member-log.ts';
 import type { Origin } from '#adapters/backup/origin.ts';
 import { listBackup } from '#adapters/backup/read-chain.ts';
@@ -57,6 +59,13 @@ export class History {
 export interface TestMemberOptions {
   readonly settings?: Partial<BackupSettings>;
   readonly origin?: Origin;
+  readonly superseded?: Superseded | undefined;
+  /** What an earlier process left in the data directory. */
+  readonly record?: LocalRecord | undefined;
+  readonly url?: string;
+  /** It only names the generations. */
+  readonly keyId?: string;
+  readonly retiredKeyIds?: readonly string[];
   readonly logger?: Logger;
   readonly clock?: Clock;
   readonly codec?: ObjectCodec;
@@ -69,6 +78,7 @@ export class TestMember implements BackedUpMember {
   releasedIndex = 0;
   /** Later entries are applied, but not in the WAL yet. */
   durableIndex = Infinity;
+  record: LocalRecord | undefined;
   readonly writer: BackupWriter;
   readonly #history: History;
   #applied = 0;
@@ -76,10 +86,19 @@ export class TestMember implements BackedUpMember {
   constructor(history: History, store: MemoryStore, options: TestMemberOptions = {}) {
     this.#history = history;
     const clock = options.clock ?? new NodeClock();
+    this.record = options.record;
     this.writer = new BackupWriter({
       settings: { ...SETTINGS, ...options.settings },
-      keyId: 'plain',
-      origin: options.origin,
+      keyId: options.keyId ?? 'plain',
+      lineage: {
+        url: options.url ?? 's3://bucket/prod',
+        origin: options.origin,
+        load: () => this.record,
+        save: (record) => (this.record = record),
+        retiredKeyIds: () => options.retiredKeyIds ?? [],
+        beforeWriting: () => Promise.resolve(),
+        superseded: () => options.superseded ?? {},
+      },
       archive: new StoreArchive({
         openStore: () => Promise.resolve(store),
         key: undefined,

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { readCatalog } from '#adapters/backup/catalog.ts';
 import { clockRecordText } from '#adapters/backup/clock-records.ts';
+import { historyRecordText } from '#adapters/backup/history-records.ts';
 import { objectText } from '#adapters/backup/names.ts';
 import { findTarget } from '#adapters/backup/target.ts';
 import { candidateOf, decide } from '#adapters/backup/time-rules.ts';
@@ -91,7 +92,9 @@ const CASES: [name: string, first: Written, second: Written, rule: string, taken
 ];
 
 function expectDecision(names: readonly string[], rule: string, taken: number | 'refused'): void {
-  const generations = readCatalog(names.map((name) => ({ name, bytes: 1 })));
+  // The rules apply unless two open histories hold the time.
+  const records = names.map((name) => historyRecordText(name.split('/')[0]!, { id: '0'.repeat(16), began: 'empty' }));
+  const generations = readCatalog([...names, ...new Set(records)].map((name) => ({ name, bytes: 1 })));
   expect(decide(generations.flatMap((generation) => candidateOf(generation, TIME_MS) ?? [])).rule).toBe(rule);
   const find = (): number => findTarget(generations, { timeMs: TIME_MS }).generation.name.number;
   if (taken === 'refused') expect(find).toThrow('is ambiguous');

@@ -4,7 +4,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { latestChain, newestChain, type Chain } from '#adapters/backup/catalog.ts';
+import { newestChain } from '#adapters/backup/catalog.ts';
+import { contenders, newestRestorable, readHistories } from '#adapters/backup/histories.ts';
+import { supersede } from '#adapters/backup/lineage.ts';
 import { ObjectMissing } from '#adapters/backup/object-store.ts';
 import { chainEntries, listBackup } from '#adapters/backup/read-chain.ts';
 import { findTarget } from '#adapters/backup/target.ts';
@@ -22,7 +24,7 @@ const call = { signal: new AbortController().signal };
 
 /** Checks that every chain holds exactly what was committed. Resolves to the last index of the newest state. */
 async function checkAll(store: MemoryStore, histories: readonly History[]): Promise<number> {
-  const lines = await listBackups({ store, key: undefined, check: true });
+  const { lines } = await listBackups({ store, key: undefined, check: true, url: 'URL' });
   expect(lines.filter(({ state }) => state !== 'ok')).toEqual([]);
   for (let triesLeft = 20; ; triesLeft--) {
     try {
@@ -36,7 +38,6 @@ async function checkAll(store: MemoryStore, histories: readonly History[]): Prom
 
 async function checkListed(store: MemoryStore, histories: readonly History[]): Promise<number> {
   const generations = await listBackup({ store, ...call });
-  const chains: Chain[] = [];
   for (const [i, generation] of generations.entries()) {
     const chain = newestChain(generation);
     if (chain === undefined) continue;
@@ -45,9 +46,8 @@ async function checkListed(store: MemoryStore, histories: readonly History[]): P
     const first = chain.snapshot.end.index;
     const history = (histories[i] ?? histories[0]) as History;
     expect(entries.map(text)).toEqual(history.entries.slice(first, chain.end.index).map(text));
-    chains.push(chain);
   }
-  return latestChain(chains)?.end.index ?? 0;
+  return newestRestorable(readHistories(generations))?.end.index ?? 0;
 }
 
 function text({ index, term, data }: Entry): string {
@@ -82,6 +82,10 @@ test.each(Array.from({ length: SEEDS }, (_, i) => FIRST + i))(
     lead();
     for (const member of members) member.apply();
     await until('the last entry in the backup', async () => (await checkAll(store, [history])) === history.last);
+    await until(
+      'one history',
+      async () => contenders(readHistories(await listBackup({ store, ...call }))).length === 1,
+    );
     for (const { writer } of members) await writer.stop();
     // Only a leader that cannot verify that a backup is its own cluster's begins another generation.
     if (seed % 2 === 1) expect((await listBackup({ store, ...call })).length).toBe(1);
@@ -122,7 +126,7 @@ test('a re-elected leader continues the generation that another leader began mea
   for (const { writer } of [first, second]) await writer.stop();
 });
 
-test("a restore chooses the later cluster's generation, even if the earlier cluster's clock was an hour ahead", async () => {
+test("a restore chooses the restored cluster's generation, even if the earlier cluster's clock was an hour ahead", async () => {
   const store = new MemoryStore(new SeededRandom(1));
   store.heal();
   const ahead = new NodeClock();
@@ -131,7 +135,11 @@ test("a restore chooses the later cluster's generation, even if the earlier clus
     const history = new History(clock === ahead ? 'a' : 'b');
     for (let count = 0; count < 20; count++) history.commit();
     const settings = { keepMs: 7_200_000, snapshotMs: 7_200_000 };
-    const member = new TestMember(history, store, { clock, settings });
+    const member = new TestMember(history, store, {
+      clock,
+      settings,
+      superseded: supersede(await listBackup({ store, ...call })),
+    });
     member.lead();
     await until('a complete backup', () => Promise.resolve(member.writer.snapshotTimeSeconds > 0));
     await member.writer.stop();

@@ -5,7 +5,7 @@ import { expect, test, vi } from 'vitest';
 import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
 import { lowerSoleVoter } from '#member/offline/lower-version.ts';
 import { convertToEtcd } from '#member/offline/to-etcd/convert.ts';
-import { shellWord } from '#tools/cluster/host.ts';
+import { shellWord } from '#core/base/shell-word.ts';
 import { adopt, type Switched } from '#tools/cluster/kubeadm/adopt.ts';
 import { readAdoption, updateAdoption, type Switch } from '#tools/cluster/kubeadm/adoption.ts';
 import { withQuorate } from '#tools/cluster/kubeadm/edits.ts';

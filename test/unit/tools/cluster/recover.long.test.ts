@@ -164,11 +164,15 @@ describe('the surviving states', () => {
     expect(existsSync(join(dir, 'data'))).toBe(false);
   });
 
-  test.for(['--at-revision=5', '--at-time=1970-01-01T00:00:01.5Z'])('%s takes an earlier state', async (option) => {
+  test('--at-revision takes an earlier state, and --at-time does not stop at a gap', async () => {
+    const option = '--at-revision=5';
     const url = await backupOf(5);
     await extend(url, 1, 25, 3000, 29);
     const { dir, run } = await machineFor(url);
     expect((await run(option, '--from', original)).error).toContain('needs --from backup');
+    expect((await run('--at-time=1970-01-01T00:00:01.5Z')).error).toMatch(
+      /has a gap after revision 5.*--at-revision=5/,
+    );
     expect((await run(option)).out).toContain('up to revision 5 from backup');
     expect(readFileSync(join(dir, 'data/member/origin'), 'utf8')).toBe('origin-1111-5-25\n');
   });
@@ -211,8 +215,8 @@ describe('the surviving states', () => {
     expect(out).toContain('up to revision 4 ');
   });
 
-  test('a generation that began empty is taken only by name, and the named one is shown', async () => {
-    const url = await backupOf(5, 1);
+  test('of two open histories, one is taken only by name, and the named one is shown', async () => {
+    const url = await backupOf(5, 2);
     await expect(restored(BACKUP, [], url)).rejects.toThrow('--generation');
     const generation = generationText(generationOf(1));
     expect((await restored(BACKUP, [], url, generation)).chosen).toMatchObject({ generation, revision: 5 });

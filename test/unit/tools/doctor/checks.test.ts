@@ -306,12 +306,18 @@ test.for<[string, Record<string, Change>, RegExp]>([
   [
     'a backup with missing objects',
     { a: { series: problem('backup', 'incomplete') } },
-    /^failure backup \[a\] finds objects missing/,
+    /^failure backup \[a\] finds that the newest state of the backup lacks objects/,
   ],
   [
-    'a backup generation that began empty',
-    { a: { series: problem('backup', 'shadowing') } },
-    /^warning backup \[a\] writes a generation that began empty/,
+    'a backup with two open histories',
+    { a: { series: problem('backup', 'shadowing') }, b: { series: problem('backup', 'shadowing') } },
+    /^failure backup \[a\] finds several histories with data/,
+  ],
+  ['an archived object', { a: { series: problem('backup', 'archived') } }, /^failure backup \[a\] finds an archived/],
+  [
+    'an earlier gap in the backup',
+    { a: { series: { 'quorate_backup_gap_revisions{first="3",last="9"}': 7 } } },
+    /^note backup \[a\] the backup cannot restore the revisions 3 to 9/,
   ],
   [
     'backup objects that were replaced',
@@ -357,9 +363,13 @@ test('followers are not reported for missing a snapshot that the leader complete
   expect(examine({ a: leader, all: follower }).problems).toEqual([]);
 });
 
-test('the advice for a backup generation that began empty covers both data loss and an intentionally empty start', () => {
-  const { report } = examine({ a: { series: problem('backup', 'shadowing') } });
-  expect(reportText(report)).toMatch(/restore the earlier generation.*meant to start empty, move that generation/);
+test.each([
+  ['shadowing', '--dismiss GENERATION'],
+  ['history-lost', '--begin-anew'],
+  ['needs-key', '--backup-key-file'],
+])('the advice for the backup problem %s names %s, also while the backup lags', (name, advice) => {
+  const lag = { quorate_backup_behind_seconds: 600, quorate_backup_failures_total: 9 };
+  expect(reportText(examine({ a: { series: { ...problem('backup', name), ...lag } } }).report)).toContain(advice);
 });
 
 test('members that form two clusters are a failure, and suppress the ok results for quorum and data', () => {

@@ -1,16 +1,18 @@
-/** The tree of histories, from object names. */
+/** Restored clusters of earlier releases, and the evidence that a replaced cluster went on. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { growthBetween, hasOutgrown, openBranches } from '#adapters/backup/branches.ts';
-import { expired, readCatalog, type Generation } from '#adapters/backup/catalog.ts';
+import { readCatalog, type Generation } from '#adapters/backup/catalog.ts';
+import { growthBetween, hasOutgrown } from '#adapters/backup/growth.ts';
+import { contenders, readHistories } from '#adapters/backup/histories.ts';
 import { indexText } from '#adapters/backup/names.ts';
 import { listBackup } from '#adapters/backup/read-chain.ts';
+import { expired } from '#adapters/backup/retention.ts';
 import { MemoryStore } from './memory-store.ts';
 import { History, TestMember } from './test-member.ts';
 
 const RAISED = 1_000_000_000;
 const folder = (number: number, cluster: string): string => `g0000000${number}-${cluster.repeat(4)}0000-plain`;
-const point = (number: number, cluster: string, index: number, revision: number, seconds: number): string =>
-  `${folder(number, cluster)}/snapshot-${indexText(index)}-2-${revision}-${1000 * seconds}-none`;
+const point = (number: number, cluster: string, index: number, revision: number, seconds: number, term = 2): string =>
+  `${folder(number, cluster)}/snapshot-${indexText(index)}-${term}-${revision}-${1000 * seconds}-none`;
 const catalog = (...names: string[]): Generation[] => readCatalog(names.map((name) => ({ name, bytes: 1 })));
 
 const OLD = point(1, 'a', 20, 10, 10);
@@ -25,14 +27,14 @@ test.for([
   ['a later write of the old cluster', [...NEW, ORIGIN, WRITE], [1, 2]],
   ['the same without a record', [...NEW, WRITE], [1, 2]],
   ['the same under a clock that is behind', [...NEW, ORIGIN, point(1, 'a', 21, 11, 11)], [1, 2]],
-  ['the same in a further generation', [...NEW, ORIGIN, point(3, 'a', 21, 11, 50)], [3, 2]],
+  ['the same in a further generation', [...NEW, ORIGIN, point(3, 'a', 21, 11, 50, 3)], [3, 2]],
   ['the same beside a restore with the old ID', [point(2, 'a', 3, RAISED, 20), WRITE], [1, 2]],
   ['a mere election in the old cluster', [...NEW, ORIGIN, point(1, 'a', 21, 10, 30)], [2]],
-  ['an election that makes the old cluster the last writer', [...NEW, ORIGIN, point(1, 'a', 21, 10, 50)], [1, 2]],
+  ['an election that makes the old cluster the last writer', [...NEW, ORIGIN, point(1, 'a', 21, 10, 50)], [2]],
   ['a recovery after a fork', [...NEW, ORIGIN, WRITE, point(3, 'c', 3, 2 * RAISED, 50)], [3]],
-  ['a new key', [point(2, 'a', 25, 12, 20)], [2]],
-] as const)('the open branches after %s', ([, names, open]) => {
-  expect(openBranches(catalog(OLD, ...names)).map(({ newest }) => newest.generation.name.number)).toEqual(open);
+  ['a new key', [point(2, 'a', 25, 12, 20, 3)], [2]],
+] as const)('the open histories after %s', ([, names, open]) => {
+  expect(contenders(readHistories(catalog(OLD, ...names))).map(({ newest }) => newest.name.number)).toEqual(open);
 });
 
 test('growth is that of the replaced cluster, of a sibling, or possibly of a successor', () => {
@@ -65,6 +67,6 @@ test("the writer stores its member's origin", async () => {
 });
 
 test('a directory of a restored cluster with the old ID has not outgrown its own origin', () => {
-  const [branch] = openBranches(catalog(point(2, 'a', 3, RAISED, 20), `${folder(2, 'a')}/origin-aaaa-5-10`));
-  expect([10, 11, RAISED + 1].map((revision) => hasOutgrown(branch!, 'aaaa', revision))).toEqual([false, true, false]);
+  const [history] = readHistories(catalog(point(2, 'a', 3, RAISED, 20), `${folder(2, 'a')}/origin-aaaa-5-10`));
+  expect([10, 11, RAISED + 1].map((revision) => hasOutgrown(history!, 'aaaa', revision))).toEqual([false, true, false]);
 });

@@ -1,9 +1,10 @@
-/** Which backups hide data behind a cluster that began empty, and whether a survivor or its backup is newer. */
+/** Which generation of an earlier release's backup is current, and whether a survivor or its backup is newer. */
 import { describe, expect, test } from 'vitest';
 import { readCatalog, type Generation } from '#adapters/backup/catalog.ts';
+import { contenders, readHistories } from '#adapters/backup/histories.ts';
+import { inferRecords } from '#adapters/backup/inferred-records.ts';
 import { compareWithBackup, type Superseded } from '#adapters/backup/lineage.ts';
 import { objectText } from '#adapters/backup/names.ts';
-import { findShadowing } from '#adapters/backup/shadowing.ts';
 
 type Point = readonly [index: number, term: number, revision: number];
 
@@ -50,30 +51,44 @@ function catalog(...written: readonly Written[]): Generation[] {
 
 const later = (...points: readonly Point[]): Written => ({ history: 'b', points });
 
-describe("findShadowing (an empty cluster's backup hides an earlier one with data)", () => {
-  const shadowedNumber = (...written: readonly Written[]): number | undefined =>
-    findShadowing(catalog(...written))?.shadowed.generation.name.number;
+function withOneNumber(generations: readonly Generation[]): Generation[] {
+  return generations.map((generation) => ({ ...generation, name: { ...generation.name, number: 1 } }));
+}
+
+describe('the histories that earlier releases left', () => {
+  const openIn = (generations: readonly Generation[]): number[] =>
+    contenders(readHistories(generations)).map(({ newest }) => newest.name.number);
+  const open = (...written: readonly Written[]): number[] => openIn(catalog(...written));
 
   test.each<[string, Written]>([
-    ['is still empty', later([8, 2, 1])],
     ['has overtaken the old revision since', later([8, 2, 1], [507, 2, 500])],
     ['had a write before its first snapshot', later([9, 2, 2])],
     ['reached the backup after a restart', later([14, 3, 4])],
     ['reached the backup after many writes', later([507, 2, 500])],
-  ])('reports a bootstrapped cluster that %s', (_name, newest) => {
-    expect(shadowedNumber(ORIGINAL, newest)).toBe(1);
+  ])('a bootstrapped cluster that %s replaces nothing', (_name, newest) => {
+    expect(open(ORIGINAL, newest)).toEqual([1, 2]);
   });
 
-  test('reports nothing for two generations that two leaders began concurrently', () => {
-    const twins = catalog(later([9, 3, 3]), later([8, 2, 1], [14, 4, 4])).map((generation) => ({
-      ...generation,
-      name: { ...generation.name, number: 1 },
-    }));
-    expect(findShadowing(twins)).toBeUndefined();
+  test('a bootstrapped cluster that took the same number on a bare mount point replaces nothing', () => {
+    expect(openIn(withOneNumber(catalog(ORIGINAL, later([8, 2, 1], [10, 2, 3]))))).toHaveLength(2);
   });
 
-  test('names the newest generation with data, also after a second empty start', () => {
-    expect(shadowedNumber(ORIGINAL, later([8, 2, BUMP]), later([8, 2, 1]), later([8, 2, 1]))).toBe(2);
+  test('the stored records keep their meaning when the first snapshots expire', () => {
+    const generations = catalog(ORIGINAL, later([8, 2, 1], [900, 5, 700]));
+    const { generations: recorded, inferred } = inferRecords(generations);
+    const aged = (all: readonly Generation[]): Generation[] =>
+      all.map((each, at) => (at === 0 ? each : { ...each, snapshots: each.logs, logs: [] }));
+    expect([openIn(aged(generations)), openIn(aged(recorded))]).toEqual([[2], [1, 2]]);
+    expect([inferred.length, inferRecords(recorded).inferred.length]).toEqual([2, 0]);
+  });
+
+  test('two generations that two leaders began concurrently are one history', () => {
+    expect(readHistories(withOneNumber(catalog(later([10, 3, 3]), later([8, 2, 1], [14, 4, 4]))))).toHaveLength(1);
+  });
+
+  test('the history with data stays current after empty starts', () => {
+    expect(open(ORIGINAL, later([8, 2, 1]))).toEqual([1]);
+    expect(open(ORIGINAL, later([8, 2, BUMP]), later([8, 2, 1]), later([8, 2, 1]))).toEqual([2]);
   });
 
   test.each<[string, Written]>([
@@ -82,20 +97,20 @@ describe("findShadowing (an empty cluster's backup hides an earlier one with dat
     ['a key rotation', later([30, 3, 21])],
     ['a leader whose log does not reach the backup', later([900, 5, 700])],
     ['a forced survivor that lagged', later([22, 3, 11])],
-  ])('reports nothing for a new generation after %s', (_name, newest) => {
-    expect(shadowedNumber(ORIGINAL, newest)).toBeUndefined();
+  ])('the generation after %s is current', (_name, newest) => {
+    expect(open(ORIGINAL, newest)).toEqual([2]);
   });
 
-  test('after an exact restore, reports an empty start but not a key rotation', () => {
+  test('after an exact restore, a key rotation continues the history, and an empty start does not', () => {
     const original: Written = { history: 'a', points: [[40, 9, 21]] };
     const restored = later([8, 2, 21], [100, 2, 30]);
-    expect(shadowedNumber(original, restored, later([102, 3, 30]))).toBeUndefined();
-    expect(shadowedNumber(original, restored, later([8, 2, 1]))).toBe(2);
+    expect(open(original, restored, later([102, 3, 30]))).toEqual([3]);
+    expect(open(original, restored, later([9, 2, 2]))).toEqual([2, 3]);
   });
 
-  test('reports nothing for an exact restore of a cluster with few writes', () => {
+  test('an exact restore replaces a cluster with few writes', () => {
     expect(
-      shadowedNumber(
+      open(
         {
           history: 'a',
           points: [
@@ -105,12 +120,12 @@ describe("findShadowing (an empty cluster's backup hides an earlier one with dat
         },
         later([8, 2, 2]),
       ),
-    ).toBeUndefined();
+    ).toEqual([2]);
   });
 
-  test('reports nothing for an empty start after an empty cluster, or for a restore after an empty start', () => {
-    expect(shadowedNumber(later([8, 2, 1]), later([8, 2, 1]))).toBeUndefined();
-    expect(shadowedNumber(ORIGINAL, later([8, 2, 1]), later([8, 2, BUMP + 21]))).toBeUndefined();
+  test('an empty start follows an empty cluster, and a restore follows an empty start', () => {
+    expect(open(later([8, 2, 1]), later([8, 2, 1]))).toEqual([2]);
+    expect(open(ORIGINAL, later([8, 2, 1]), later([8, 2, BUMP + 21]))).toEqual([3]);
   });
 });
 
