@@ -176,6 +176,23 @@ describe.skipIf(
     expect(await storageOf('earlier')).toEqual(['20Gi', '8589934592']);
   });
 
+  test.skipIf(lacks(releaseCommit('0.7.0')))(
+    'an upgrade from 0.7.0 asks who may connect, and the Services keep its pods',
+    async () => {
+      await helm('install', 'last', join(await releasedTree('0.7.0'), 'deploy/helm/quorate'), '--set=members=1');
+      await expect.poll(() => kubectl('get', 'pods', '-l=quorate/store=last', '-o=name'), POLL).toBe('pod/last-0\n');
+      for (const flag of ['--reuse-values', '--reset-then-reuse-values'])
+        await expect(run('helm', ['upgrade', 'last', CHART, flag])).rejects.toThrow('networkPolicy.clients=anyone');
+      await helm('upgrade', 'last', CHART, '--reset-then-reuse-values');
+      for (const service of ['last', 'last-peers']) {
+        const selector = await kubectl('get', 'service', service, '-o=jsonpath={.spec.selector}');
+        const labels = Object.entries(JSON.parse(selector) as Record<string, string>).map((pair) => pair.join('='));
+        expect(labels).toContain('quorate/store=last');
+        await expect.poll(() => kubectl('get', 'pods', `-l=${labels.join()}`, '-o=name'), POLL).toBe('pod/last-0\n');
+      }
+    },
+  );
+
   test('keeps the immutable pod management policy of an existing StatefulSet', async () => {
     const manifests = await helm('template', 'old', CHART, WITHOUT_VOLUME, '--kube-version=1.34.0');
     await run(kubectlPath, ['apply', '--server-side', '--field-manager=helm', '-f', '-'], manifests);
