@@ -12,6 +12,15 @@ groups:
           description: >-
             Writes of the {{ $labels.writes }} on {{ $labels.instance }} do not complete. The member serves no writes until its volume
             recovers. Check the volume, or replace the member.
+      - alert: quorateWalDeleted
+        expr: quorate_wal_deleted == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: The WAL of a running quorate member was deleted.
+          description: >-
+            The open files of {{ $labels.instance }} may be the last copy of the data. Do not stop or replace the member until you have
+            saved a snapshot from it. Run `quorate doctor`.
       - alert: quorateDiskSlowerThanPeers
         expr: quorate_disk_slower_than_peers == 1
         for: 5m
