@@ -179,7 +179,7 @@ groups:
             {{ $labels.instance }} has refused clients at the limit "{{ $labels.limit }}" in the last 10 minutes:
             {{ if eq $labels.limit "connections" }}raise its memory limit and its limit on open files, or open fewer connections
             {{- else if eq $labels.limit "memory" }}raise its memory limit, or have clients read their responses promptly
-            {{- else if eq $labels.limit "response-size" }}raise its memory limit, or read the range in pages
+            {{- else if eq $labels.limit "response-size" }}raise its memory limit, or read and delete large ranges in parts
             {{- else if eq $labels.limit "pending-requests" }}raise its memory limit, check its disk and CPU, or send fewer requests at once
             {{- else if eq $labels.limit "watches" }}raise its memory limit, or open fewer watches
             {{- end }}. Its log names the clients.
