@@ -21,6 +21,7 @@ const EXTENDED = [
   'faults/memory',
   'integration/api/huge-range',
   'integration/backup/outage',
+  'integration/backup/rollback',
   'integration/cluster-commands/at-once',
   'integration/cluster-commands/configure',
   'integration/cluster-commands/etcd',

@@ -5,17 +5,17 @@
  *
  * If the name is a released version, that release writes the directory. Otherwise the present code does.
  */
-import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { digestOf } from '../support/everything-digest.ts';
 import { quorateCommand, startQuorate, withBundle } from '../support/quorate-process.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { RELEASES, releasedQuorate } from '../support/released-quorate.ts';
+import { ALL_RELEASES, releasedQuorate } from '../support/released-quorate.ts';
 import { loginAsRoot, readEverything, writeRichData } from '../support/rich-data.ts';
 import type { Command } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
+import { pack } from './archive.ts';
 
 /** The rich data is in the database, and the last write only in the WAL. Returns the digest of all data. */
 async function writeDirectory(dataDir: string, command: Command): Promise<object> {
@@ -36,13 +36,12 @@ async function writeDirectory(dataDir: string, command: Command): Promise<object
 await withBundle(async () => {
   const [name] = process.argv.slice(2);
   if (name === undefined) throw new Error('pass the name of the fixture, such as 0.2.0 or format-2');
-  const release = RELEASES.find((each) => each === name);
+  const release = ALL_RELEASES.find((each) => each === name);
   const command = release === undefined ? quorateCommand() : await releasedQuorate(release);
   const dir = mkdtempSync(join(tmpdir(), 'record-directory-'));
   try {
     const plain = await writeDirectory(join(dir, 'plain'), command);
-    const archive = join(import.meta.dirname, `${name}-plain.tar.gz`);
-    execFileSync('tar', ['-C', dir, '--exclude=*.tmp', '--exclude=*-lock', '-czf', archive, 'plain']);
+    pack(join(import.meta.dirname, `${name}-plain.tar.gz`), dir, 'plain');
     writeFileSync(join(import.meta.dirname, `${name}.json`), `${JSON.stringify({ plain }, undefined, 2)}\n`);
   } finally {
     rmSync(dir, { recursive: true, force: true });

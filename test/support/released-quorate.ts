@@ -27,7 +27,7 @@ export type Release = keyof typeof COMMITS;
 /** The releases with storage format 1. */
 export const RELEASES = ['0.1.0', '0.2.0'] as const;
 export const ALL_RELEASES = Object.keys(COMMITS) as readonly Release[];
-export const PREVIOUS: Release = '0.6.0';
+export const PREVIOUS: Release = '0.7.0';
 /** The releases up to this one shipped Node 24 and the same LMDB, so they share its locked packages. */
 const LOCKED_BY: Release = '0.6.0';
 const NODE = 'node_modules/.bin/node';

@@ -10,12 +10,14 @@ export interface RichDataOptions {
   readonly auth?: boolean;
   /** Raises an alarm, after which puts fail. */
   readonly alarm?: boolean;
+  /** The revision of the compaction, for a store that has compacted the default already. */
+  readonly compactAt?: bigint;
 }
 
 /** Writes history, a compaction, deletions, leases, multi-page values and binary keys. */
 export async function writeRichData(
   client: RawClient,
-  { auth = true, alarm = true }: RichDataOptions = {},
+  { auth = true, alarm = true, compactAt = 20n }: RichDataOptions = {},
 ): Promise<void> {
   const { ID: lease } = await client.leaseGrant({ TTL: 5000 });
   await client.leaseGrant({ TTL: 7000, ID: 7n });
@@ -24,7 +26,7 @@ export async function writeRichData(
     await client.put({ key: `k${i % 7}`, value: Buffer.alloc(i * 1000, 0x78) });
   }
   await client.deleteRange({ key: 'k1', range_end: 'k2' });
-  await client.compact({ revision: 20n, physical: true });
+  await client.compact({ revision: compactAt, physical: true });
   await client.txn({
     success: [{ request_put: { key: 'together 1', value: 'x' } }, { request_put: { key: 'together 2', lease: 7n } }],
   });

@@ -37,7 +37,7 @@ async function maintainCertificates(work: string, members: readonly [FolderMachi
   await first.run('certs', 'list');
 }
 
-const RELEASES = ['0.4.0', '0.5.0', '0.6.0'] as const;
+const RELEASES = ['0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const;
 
 test.skipIf(lacks(FULL_LENGTH, ...RELEASES.map(releaseCommit))).for(RELEASES)(
   'every command works on a cluster of release %s, which restores the new backups',

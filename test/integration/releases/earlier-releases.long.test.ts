@@ -1,18 +1,19 @@
 /**
- * Recorded data directories of each storage format open with all their data (test/releases/record-directory.ts). They have history, leases,
+ * Recorded data directories of each release open with all their data (test/releases/record-directory.ts). They have history, leases,
  * users and roles, and writes that only the WAL holds. The JSON file is a digest of what the writing release read from them.
  */
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { isGuard } from '#adapters/storage/bbolt/guard.ts';
+import { unpack } from '../../releases/archive.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { digestOf } from '../../support/everything-digest.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
+import { ALL_RELEASES } from '../../support/released-quorate.ts';
 import { readEverything } from '../../support/rich-data.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 
@@ -35,8 +36,7 @@ afterAll(() => rmSync(dir, { recursive: true, force: true }));
 function unpacked(release: string, name: string): string {
   const dataDir = join(dir, name);
   rmSync(dataDir, { recursive: true, force: true });
-  const { status, stderr } = spawnSync('tar', ['-C', dir, '-xzf', join(RELEASES, `${release}-${name}.tar.gz`)]);
-  if (status !== 0) throw new Error(String(stderr));
+  unpack(join(RELEASES, `${release}-${name}.tar.gz`), dir);
   return dataDir;
 }
 
@@ -51,8 +51,8 @@ async function found(dataDir: string): Promise<object> {
   }
 }
 
-test('a data directory of each storage format is recorded', () =>
-  expect(releases).toEqual(expect.arrayContaining(['0.1.0', '0.2.0', 'format-2'])));
+test('a data directory of each release and storage format is recorded', () =>
+  expect(releases).toEqual(expect.arrayContaining([...ALL_RELEASES, 'format-2'])));
 
 describe.each(releases)('data written by release %s', (release) => {
   const expected = JSON.parse(readFileSync(join(RELEASES, `${release}.json`), 'utf8')) as Record<string, object>;

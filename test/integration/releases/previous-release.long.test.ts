@@ -124,7 +124,8 @@ function expectWalRecovery(cluster: TestCluster, first: Command, second: Command
   });
 }
 
-const releases = IS_FULL_LENGTH && given === undefined ? ([PREVIOUS, '0.5.0', '0.4.0', '0.3.0'] as const) : [PREVIOUS];
+const releases =
+  IS_FULL_LENGTH && given === undefined ? ([PREVIOUS, '0.6.0', '0.5.0', '0.4.0', '0.3.0'] as const) : [PREVIOUS];
 const lacksReleases = given === undefined && lacks(...releases.map(releaseCommit));
 
 describe.skipIf(lacksReleases).each(releases)('three members of release %s', (release) => {
