@@ -3,6 +3,9 @@ import yargs from 'yargs';
 import { faultyDisksUnavailable } from '../support/faulty-disk.ts';
 import { withBundle } from '../support/quorate-process.ts';
 import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
+import { ALL_RELEASES } from '../support/released-quorate.ts';
+import { STORES } from './accidents/destination.ts';
+import { AccidentFaults } from './accidents/round.ts';
 import { runCampaign, type FaultType } from './campaign.ts';
 import { BackupFaults } from './crash/backup-round.ts';
 import { CrashFaults } from './crash/round.ts';
@@ -15,7 +18,7 @@ import { namespacesMissing } from './network/namespaces.ts';
 import { OperatorFaults } from './operators/round.ts';
 import { ClusterFaults } from './round.ts';
 
-const TYPE_NAMES = ['cluster', 'operators', 'crash', 'backup', 'damage', 'memory'] as const;
+const TYPE_NAMES = ['cluster', 'operators', 'crash', 'backup', 'accidents', 'damage', 'memory'] as const;
 
 const args = yargs(process.argv.slice(2))
   .scriptName('npm run faults --')
@@ -30,8 +33,8 @@ const args = yargs(process.argv.slice(2))
     'keep-going': { type: 'boolean', default: false, describe: 'continue after a failed round' },
     verbose: { type: 'boolean', default: false, describe: 'print each step, and keep all logs' },
     target: { alias: 'server', choices: ['quorate', 'etcd'] as const, default: 'quorate' as const },
-    members: { type: 'number', describe: 'cluster, damage, memory: the size of each cluster' },
-    only: { type: 'string', describe: 'cluster, damage, memory: faults, scenarios or loads, separated by commas' },
+    members: { type: 'number', describe: 'cluster, accidents, damage, memory: the size of each cluster' },
+    only: { type: 'string', describe: 'cluster, accidents, damage, memory: what to draw from, separated by commas' },
     network: { choices: ['proxy', 'namespaces'] as const, default: 'proxy' as const, describe: 'cluster: the links' },
     mixed: { type: 'string', describe: 'cluster: what the first members run, such as etcd,/path/to/an/older/quorate' },
     'peer-tls': { type: 'boolean', default: false, describe: 'cluster: TLS between the members' },
@@ -41,6 +44,8 @@ const args = yargs(process.argv.slice(2))
     'election-timeout': { type: 'number', default: 1000, describe: 'cluster: in ms' },
     megabytes: { type: 'number', default: 200, describe: 'operators: the size of the data' },
     steps: { type: 'number', default: 4, describe: 'operators: steps per round' },
+    store: { choices: STORES, default: 'folder' as const, describe: "accidents: the backup's destination" },
+    release: { choices: ALL_RELEASES, string: true, describe: 'accidents: run this release instead' },
     'memory-mib': { type: 'number', describe: "memory: each member's limit" },
     seconds: { type: 'number', default: 20, describe: 'memory: how long the loads run' },
     expect: { choices: EXPECTATIONS, default: 'parity' as const, describe: 'memory: what a round must show' },
@@ -99,6 +104,11 @@ const TYPES: Readonly<Record<(typeof TYPE_NAMES)[number], TypeEntry>> = {
   operators: { defaultRounds: 20, isQuorateOnly: true, create: () => new OperatorFaults(args) },
   crash: { defaultRounds: 1000, create: () => new CrashFaults(kind) },
   backup: { defaultRounds: 200, isQuorateOnly: true, create: () => new BackupFaults() },
+  accidents: {
+    defaultRounds: 50,
+    isQuorateOnly: true,
+    create: () => new AccidentFaults({ store: args.store, release: args.release, only, members }),
+  },
   damage: {
     defaultRounds: args.faults,
     unavailable: faultyDisksUnavailable,
