@@ -240,7 +240,7 @@ async function removeObject(site: Site, stop: () => Promise<void>): Promise<void
     site.erase();
   }
   if (site.disk === 'empty' || site.chance(0.3)) await putBack();
-  else backup.hasGap = true;
+  else backup.hasGap = backup.isIncomplete = true;
 }
 
 async function forgetKey(site: Site, stop: () => Promise<void>): Promise<Sequel> {

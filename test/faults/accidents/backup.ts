@@ -7,7 +7,7 @@ import type { CommandResult } from '../../support/run-subcommand.ts';
 import type { Command } from '../../support/server-process.ts';
 import type { Round } from '../campaign.ts';
 import type { Destination } from './destination.ts';
-import { ensure, ensureHas, keysIn, Ledger, type Keys } from './ledger.ts';
+import { ensure, ensureHas, keysIn, Ledger, unionOf, type Keys } from './ledger.ts';
 
 export interface Outcome {
   readonly exitCode: number;
@@ -39,6 +39,8 @@ export class Backup {
   lines: readonly BackupLine[] = [];
   /** An object is gone for good, so checks may complain of earlier restore points. */
   hasGap = false;
+  /** The members have not replaced that object yet. */
+  isIncomplete = false;
   readonly #command: Command;
   readonly #round: Round;
   /** By a generation and its last revision. */
@@ -90,6 +92,9 @@ export class Backup {
       states.set(generation, keys);
     }
     this.#round.note(`stored: ${[...states].map(([name, { size }]) => `${name} has ${size} keys`).join(', ')}`);
+    if (this.isIncomplete && !this.ledger.wanted.isSubsetOf(unionOf(states.values())))
+      return 'no snapshot replaces the missing object';
+    this.isIncomplete = false;
     this.ledger.observe(states);
     this.#surveyed = fingerprint;
     return undefined;

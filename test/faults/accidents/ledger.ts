@@ -28,7 +28,7 @@ export function ensureHas(what: string, found: Keys, wanted: Keys): void {
   ensure(missing.length === 0, `${what} lacks ${missing.length} of ${wanted.size} keys, such as ${missing[0]}`);
 }
 
-function unionOf(states: Iterable<Keys>): Keys {
+export function unionOf(states: Iterable<Keys>): Keys {
   return new Set([...states].flatMap((keys) => [...keys]));
 }
 

@@ -255,6 +255,7 @@ export class Site {
       doctorMs = Date.now() + DOCTOR_GAP_MS;
     }
     this.isBackedUp = true;
+    this.disk = 'own';
   }
 
   /** A member may stop itself once it can read a backup that is ahead of it. */
