@@ -23,6 +23,8 @@ const KEYS_PER_STEP = 64;
 /** A txn's reads of its own shorter values are not predicted, which bounds the comparisons of keys. */
 const OWN_VALUE_BYTES_MIN = 4096;
 
+type Write = Extract<Command, { kind: 'put' | 'deleteRange' | 'txn' }>;
+
 export interface Footprint {
   /** The response, and the largest sort. Only the member whose client waits needs this memory. */
   readonly responseBytes: number;
@@ -31,15 +33,11 @@ export interface Footprint {
 }
 
 /** Measures the state at its first step. It stops counting the response once that exceeds `responseBytesMax`. */
-export function* measureWrite(
-  store: RangeSource,
-  write: Extract<Command, { kind: 'deleteRange' | 'txn' }>,
-  responseBytesMax: number,
-): Work<Footprint> {
+export function* measureWrite(store: RangeSource, write: Write, responseBytesMax: number): Work<Footprint> {
   const source = new PinnedSource(store);
   try {
     const meter = new Meter(source, responseBytesMax);
-    const ops = write.kind === 'txn' ? yield* takenOps(source, write.request) : [deletionOf(write.request)];
+    const ops = write.kind === 'txn' ? yield* takenOps(source, write.request) : [opOf(write)];
     for (const op of ops) yield* meter.add(op);
     return { responseBytes: meter.responseBytes, keptBytes: meter.keptBytes };
   } finally {
@@ -64,8 +62,13 @@ export function* takenOps(source: RangeSource, request: TxnRequest, ops: Request
   return ops;
 }
 
-function deletionOf(requestDeleteRange: RequestOp['requestDeleteRange']): RequestOp {
-  return { requestDeleteRange, requestRange: undefined, requestPut: undefined, requestTxn: undefined };
+function opOf({ kind, request }: Write): RequestOp {
+  return {
+    requestPut: kind === 'put' ? request : undefined,
+    requestDeleteRange: kind === 'deleteRange' ? request : undefined,
+    requestRange: undefined,
+    requestTxn: undefined,
+  };
 }
 
 class Meter {

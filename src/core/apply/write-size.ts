@@ -2,6 +2,7 @@
 import { EMPTY } from '../base/bytes.ts';
 import { CompareTarget, SortTarget } from '../gen/rpc.ts';
 import type { RangeRequest, RequestOp, TxnRequest } from '../gen/rpc.ts';
+import { POINTERS } from '../mvcc/key-index.ts';
 import { END, liveScan, scanEnd } from '../mvcc/live-scan.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { Command } from './command.ts';
@@ -12,8 +13,8 @@ export const LARGE_WRITE_KEYS = 512;
 
 /** Writes that read more of stored values are applied in slices, which lets a member drop their response. */
 const LARGE_WRITE_BYTES = 4 << 20;
-/** The size of this many values is not looked up. Kubernetes' writes read one. */
-const FEW_VALUES = 3;
+/** This many values fit into any member. Kubernetes' writes read one. */
+export const FEW_VALUES = 3;
 
 /** The weight of a key whose value is also read, because values may be large. */
 const KEYS_PER_VALUE = 8;
@@ -28,18 +29,32 @@ const KEYS_OF_HISTORY = Number.MAX_SAFE_INTEGER;
 export function isLargeWrite(store: MvccStore, command: Command, keysMax: number): boolean {
   return (
     hasManyKeys(store, command, keysMax) ||
-    (readsManyValues(command) && readBytesOf(store, command) > LARGE_WRITE_BYTES)
+    (readValuesOf(command) > FEW_VALUES && readBytesOf(store, command) > LARGE_WRITE_BYTES)
   );
 }
 
-/** Decides from the request alone. If not, the write needs no more memory than a few requests do. */
-export function readsManyValues(command: Command): boolean {
+/** How many stored values the write may read, judged from the request alone. */
+export function readValuesOf(command: Command): number {
   let values = 0;
   forEachRead(command, (read) => {
     if (read.rangeEnd.length === 0) values++;
     else values += read.limit > 0 && !isSortedByValue(read) ? read.limit : Infinity;
   });
-  return values > FEW_VALUES;
+  return values;
+}
+
+/**
+ * Predicts the response of a write that reads only single keys at the current revision; undefined for any other. A
+ * competing write may come first, so this counts every branch, and expects a value at least as large as the write's own.
+ */
+export function keyReadBytesOf(store: MvccStore, command: Command): number | undefined {
+  const putBytes = putBytesOf(command);
+  let bytes = 0;
+  forEachRead(command, ({ key, rangeEnd, revision }) => {
+    if (rangeEnd.length > 0 || revision > 0) bytes = Infinity;
+    else bytes += Math.max(putBytes, POINTERS.find(store.reader, key)?.valueBytes ?? 0);
+  });
+  return bytes === Infinity ? undefined : bytes;
 }
 
 /** The number of puts with `ignore_value`, in all branches. */
@@ -59,8 +74,8 @@ export function isSortedByValue({ sortTarget }: RangeRequest): boolean {
 function readBytesOf(store: MvccStore, command: Command): number {
   const { reader, currentRev } = store;
   const storedBytesOf = (key: Uint8Array, revision: number): number => store.versionAt(key, revision)?.valueBytes ?? 0;
-  let [bytes, putBytes] = [0, 0];
-  if (command.kind === 'txn') forEachOp(command.request, ({ requestPut: put }) => (putBytes += put?.value.length ?? 0));
+  const putBytes = putBytesOf(command);
+  let bytes = 0;
   forEachRead(command, ({ key, rangeEnd, revision }) => {
     bytes += putBytes;
     if (revision > 0) return void (bytes += storedBytesOf(key, Math.min(revision, currentRev)));
@@ -71,8 +86,15 @@ function readBytesOf(store: MvccStore, command: Command): number {
   return bytes;
 }
 
+function putBytesOf(command: Command): number {
+  let bytes = command.kind === 'put' ? command.request.value.length : 0;
+  if (command.kind === 'txn') forEachOp(command.request, ({ requestPut: put }) => (bytes += put?.value.length ?? 0));
+  return bytes;
+}
+
 /** Visits what the write returns, compares or keeps of stored keys, in all branches. */
 function forEachRead(command: Command, visit: (read: RangeRequest) => void): void {
+  if (command.kind === 'put' && command.request.prevKv) visit(rangeOf(command.request.key, EMPTY));
   if (command.kind === 'deleteRange' && command.request.prevKv)
     visit(rangeOf(command.request.key, command.request.rangeEnd));
   if (command.kind !== 'txn') return;

@@ -134,9 +134,10 @@ export class KvApi {
   #put(caller: Caller, put: Proposal<'put'>): Promise<PutResponseInit> {
     this.#requireSpace(putCost(put.request));
     validatePut(put.request);
-    return (
-      this.#deps.quotas?.admit(caller, put, () => this.#core.propose(caller, put)) ?? this.#core.propose(caller, put)
-    );
+    return this.#writeMemory.run(caller, put, () => {
+      const propose = (): Promise<PutResponseInit> => this.#core.propose(caller, put);
+      return this.#deps.quotas?.admit(caller, put, propose) ?? propose();
+    });
   }
 
   deleteRange(caller: Caller, deletion: Proposal<'deleteRange'>): Promise<Responses['deleteRange']> {

@@ -47,7 +47,7 @@ const SHORT_UNITS = 4096;
 const SHORT_RUNNING_MAX = 48;
 const SHORT_UNRESERVED_MAX = 2;
 /** A waiting call takes about as much memory as a response of this size. */
-const UNCOUNTED_BYTES_MAX = 4096;
+export const UNCOUNTED_BYTES_MAX = 4096;
 /** A response that could be sent in chunks is built whole within the spare memory, or this share of the free memory. */
 const WHOLE_SHARE = 1 / 4;
 /** gRPC cannot send a longer message. The chunks' plan finds that out without building it. */

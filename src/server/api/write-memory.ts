@@ -3,12 +3,15 @@
  *
  * A write that reads many values is measured. If it cannot fit, it is refused. Otherwise it waits for a permit for its
  * response, as a read does. A response that has outgrown the memory by the time of applying is dropped.
+ *
+ * A write that reads few values always fits, but a crowd of them may not. It needs a permit too, unless the spare memory
+ * covers the worst case of all such writes in progress. That spares Kubernetes' updates a lookup.
  */
 import { authorize } from '#core/apply/authorize.ts';
 import type { Proposal } from '#core/apply/proposal.ts';
 import { ResponseDropped, type ResponseMemory } from '#core/apply/response-memory.ts';
 import { measureWrite, type Footprint } from '#core/apply/write-footprint.ts';
-import { keptValuesOf, readsManyValues } from '#core/apply/write-size.ts';
+import { FEW_VALUES, keptValuesOf, keyReadBytesOf, readValuesOf } from '#core/apply/write-size.ts';
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import { WorkJob } from '#core/ports/job.ts';
 import type { Caller } from '../callers/caller.ts';
@@ -16,21 +19,22 @@ import { FairSemaphore } from '../callers/fair-semaphore.ts';
 import type { MemoryPool } from '../callers/memory-pool.ts';
 import { ResponsePermit } from '../callers/response-permit.ts';
 import type { Server } from '../core.ts';
+import { UNCOUNTED_BYTES_MAX } from './read-admission.ts';
 
 /** Each measurement pins a state of the database, and may sort keys. */
 const MEASUREMENTS_MAX = 4;
-/** A shorter response is left to the call's own permit, so that a small write never waits behind large reads. */
-const RESERVED_BYTES_MIN = 64 * 1024;
 const UNMEASURED: Footprint = { responseBytes: 0, keptBytes: 0 };
 
 export type WriteMemoryDeps = Pick<Server, 'authenticator' | 'clock' | 'core' | 'jobs' | 'limits' | 'store'>;
-type Write = Proposal<'deleteRange'> | Proposal<'txn'>;
+type Write = Proposal<'put'> | Proposal<'deleteRange'> | Proposal<'txn'>;
 type Propose<T> = (memory?: ResponseMemory) => Promise<T>;
 
 export class WriteMemory {
   readonly #deps: WriteMemoryDeps;
   readonly #pool: MemoryPool;
   readonly #slots: FairSemaphore;
+  /** The most that the writes in progress without a permit can return. */
+  #unreservedBytes = 0;
 
   constructor(deps: WriteMemoryDeps, pool: MemoryPool) {
     this.#deps = deps;
@@ -42,14 +46,34 @@ export class WriteMemory {
 
   /** Rejects with ResourceExhausted if the write was not proposed, and with ResponseDropped if it was applied. */
   run<T>(caller: Caller, write: Write, propose: Propose<T>): Promise<T> {
-    return readsManyValues(write) ? this.#runMeasured(caller, write, propose) : propose();
+    const values = readValuesOf(write);
+    if (values === 0) return propose();
+    if (values > FEW_VALUES) return this.#runMeasured(caller, write, propose);
+    const worstBytes = values * this.#deps.limits.requestBytesMax;
+    if (this.#unreservedBytes + worstBytes <= this.#pool.spareBytes) return this.#runUnreserved(worstBytes, propose);
+    const bytes = keyReadBytesOf(this.#deps.store, write);
+    if (bytes === undefined) return this.#runMeasured(caller, write, propose);
+    return bytes > UNCOUNTED_BYTES_MAX ? this.#runReserved(caller, bytes, propose) : propose();
+  }
+
+  #runUnreserved<T>(worstBytes: number, propose: Propose<T>): Promise<T> {
+    const written = propose();
+    this.#unreservedBytes += worstBytes;
+    const end = (): void => void (this.#unreservedBytes -= worstBytes);
+    written.then(end, end);
+    return written;
   }
 
   async #runMeasured<T>(caller: Caller, write: Write, propose: Propose<T>): Promise<T> {
+    return this.#runReserved(caller, await this.#admit(caller, write), propose);
+  }
+
+  async #runReserved<T>(caller: Caller, bytes: number, propose: Propose<T>): Promise<T> {
     const pool = this.#pool;
     const permit = new ResponsePermit(pool, this.#deps.limits);
-    const bytes = await this.#admit(caller, write, permit);
-    if (bytes >= RESERVED_BYTES_MIN) permit.hold(await pool.laneOfResponse(bytes).acquire(bytes, caller));
+    if (bytes > UNCOUNTED_BYTES_MAX && !permit.tryGrow(bytes, caller)) {
+      permit.hold(await pool.laneOfResponse(bytes).acquire(bytes, caller));
+    }
     let isAwaited = true;
     try {
       const response = await propose({
@@ -67,8 +91,9 @@ export class WriteMemory {
   }
 
   /** Returns the size of the response. A member that lags catches up before it refuses, or lets huge values be kept. */
-  async #admit(caller: Caller, write: Write, permit: ResponsePermit): Promise<number> {
+  async #admit(caller: Caller, write: Write): Promise<number> {
     const { core, limits } = this.#deps;
+    const permit = new ResponsePermit(this.#pool, limits);
     if (permit.isPlanned(keptValuesOf(write) * limits.requestBytesMax)) {
       const { responseBytes, keptBytes } = await this.#measure(caller, write, permit.bytesMax);
       if (permit.isPlanned(keptBytes) && !permit.isTooLarge(responseBytes)) return responseBytes;

@@ -1,6 +1,12 @@
 /** What the clients of a memory round do. Each load is that of an ordinary program, in larger numbers than usual. */
 import { decodeEvent, EventType } from '#core/gen/mvccpb.ts';
-import { decodeWatchResponse, encodeDeleteRangeRequest, encodeRangeRequest, encodeTxnRequest } from '#core/gen/rpc.ts';
+import {
+  CompareTarget,
+  decodeWatchResponse,
+  encodeDeleteRangeRequest,
+  encodeRangeRequest,
+  encodeTxnRequest,
+} from '#core/gen/rpc.ts';
 import { KVService, MaintenanceService } from '#core/gen/services.ts';
 import { pick } from '../../support/pick.ts';
 import {
@@ -18,6 +24,7 @@ import {
   RANGE,
   repeat,
   times,
+  TXN,
   VALUE,
   WATCH,
   watchOf,
@@ -90,6 +97,17 @@ export const CROWDS = {
       return callers(context, 10, 1, KVService.methods.Txn.path, frame(encodeTxnRequest({ success })));
     };
     return times(2, (at) => gets(at === 0 ? 8 : 128));
+  },
+  // Each update of a large object has lost a race, and returns the current value.
+  conflicts: (context) => {
+    const key = Buffer.from('large/0');
+    const compare = [{ key, target: CompareTarget.MOD, modRevision: 1 }];
+    const request = encodeTxnRequest({
+      compare,
+      success: [{ requestPut: { key } }],
+      failure: [{ requestRange: { key } }],
+    });
+    return callers(context, 400, 1, TXN, frame(request), 'slow');
   },
   lists: (context) => callers(context, 100, 2, RANGE, listOf(pick(context.random, ['pods/', 'large/']))),
   'list-all': (context) =>

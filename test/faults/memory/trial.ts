@@ -142,6 +142,8 @@ export class Trial {
     // A restart resets the counters.
     if (!this.#options.isControl) for (const member of cluster.running) await this.#checkRefusals(member);
     await write();
+    // Members that start after the trial's end would never be stopped.
+    if (this.#phase === 'closed') throw new Error('the trial has ended');
     this.#crashes++;
     this.#options.note('killing all members');
     await cluster.crash();

@@ -7,6 +7,7 @@ import {
   CompareResult,
   CompareTarget,
   encodeDeleteRangeRequest,
+  encodePutRequest,
   encodeTxnRequest,
   SortOrder,
   SortTarget,
@@ -18,7 +19,7 @@ import { SELF } from '#server/callers/caller.ts';
 import { JobRunner } from '#server/job-runner.ts';
 import { firstKeys, keyAt, LargeValueRig, MIB, VALUE_BYTES } from '../support/large-value-rig.ts';
 
-type Write = Proposal<'deleteRange'> | Proposal<'txn'>;
+type Write = Proposal<'put'> | Proposal<'deleteRange'> | Proposal<'txn'>;
 
 const KEYS = 40;
 const MARK: RequestOpInit = { requestPut: { key: utf8Encode('mark') } };
@@ -44,7 +45,7 @@ class Member extends LargeValueRig {
   /** Resolves to the error, or to 'ok'. */
   begin(write: Write): Promise<unknown> {
     const written = this.#memory.run(SELF, write, async (memory) => {
-      this.onProposed();
+      await this.onProposed();
       const { error } = this.apply(write, memory);
       if (error !== undefined) throw error;
       return 'ok';
@@ -162,6 +163,36 @@ test('a write waits for the memory of its response before its proposal', async (
   list.release();
   await member.settle();
   expect(await outcome).toBe('ok');
+});
+
+const READ_BACK = txn([], { failure: [{ requestRange: { key: keyAt(0) } }] });
+
+test.for(
+  Object.entries({
+    'a put with prev_kv': received('put', encodePutRequest({ key: keyAt(0), prevKv: true })),
+    'a delete with prev_kv': received('deleteRange', encodeDeleteRangeRequest({ key: keyAt(0), prevKv: true })),
+    'an update that may lose a race': READ_BACK,
+    'a page of one key': txn([{ requestRange: { ...ALL, limit: 1 } }]),
+  }),
+)('a crowd of small writes is proposed only as far as its responses fit: %s', async ([, write]) => {
+  const member = new Member().fill(1);
+  const commit = Promise.withResolvers<void>();
+  member.onProposed.mockReturnValue(commit.promise);
+  const outcomes = Array.from({ length: 100 }, () => member.begin(write));
+  await member.settle();
+  expect(member.onProposed.mock.calls.length * VALUE_BYTES).toBeLessThan(member.pool.sizeBytes);
+  commit.resolve();
+  await member.settle();
+  expect(new Set(await Promise.all(outcomes))).toEqual(new Set(['ok']));
+  expect(member.pool.usedBytes).toBe(0);
+});
+
+test('a crowd of small writes takes no permit while the memory is plentiful, or its values are small', () => {
+  for (const member of [new Member(4096 * MIB).fill(1), new Member()]) {
+    for (let i = 0; i < 100; i++) void member.begin(READ_BACK);
+    expect(member.onProposed).toHaveBeenCalledTimes(100);
+    expect(member.pool.usedBytes).toBe(0);
+  }
 });
 
 test('a member that lags catches up before it refuses', async () => {
