@@ -6,8 +6,8 @@ shift
 
 password="${ETCD_ROOT_PASSWORD:-}"
 if [ -n "${ETCD_ROOT_PASSWORD_FILE:-}" ]; then
-  # As in the server, a byte-order mark and a CR are no part of the password.
-  password="$(LC_ALL=C sed -E '1s/^(\xef\xbb\xbf|\xff\xfe|\xfe\xff)//; s/\x00|\r//g' "$ETCD_ROOT_PASSWORD_FILE")"
+  # As in the server, a byte-order mark, a CR and blank lines are no part of the password.
+  password="$(LC_ALL=C sed -E '1s/^(\xef\xbb\xbf|\xff\xfe|\xfe\xff)//; s/\x00|\r//g; /^\s*$/d' "$ETCD_ROOT_PASSWORD_FILE")"
 fi
 if [ -n "$password" ]; then export ETCDCTL_USER=root ETCDCTL_PASSWORD="$password"; fi
 

@@ -3,16 +3,18 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { fixedRelease } from '#core/membership/etcd-releases.ts';
 import { AnonymousClient } from '../../support/anonymous-client.ts';
 import { AuthClient } from '../../support/auth-client.ts';
 import { expectError } from '../../support/expect-error.ts';
-import { ETCD, lacks } from '../../support/needs.ts';
+import { ETCD, lacks, need, optional } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
+import { etcdVersion } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 
-const PASSWORD = ' correct: hörse ';
+const PASSWORD = 'correct: hörse';
 const dir = mkdtempSync(join(tmpdir(), 'quorate-password-'));
 let files = 0;
 
@@ -63,7 +65,10 @@ test('three members that start together serve no anonymous request', async () =>
   await expectClosedStart(servers);
 });
 
-test.skipIf(lacks(ETCD))('an etcd member applies the entries too', async () => {
+// Beside an older etcd the start fails: see auth-mix.long.test.ts.
+const RECENT = optional(need('a recent etcd in ETCD_BIN_DIR', () => fixedRelease(etcdVersion()) === undefined));
+
+test.skipIf(lacks(ETCD, RECENT))('an etcd member applies the entries too', async () => {
   const cluster = await TestCluster.start(['quorate', 'etcd'], ['--bcrypt-cost=4']);
   onTestFinished(() => cluster.stop());
   const [own, etcd] = cluster.members;
@@ -115,6 +120,7 @@ test.each(['utf8', 'utf16le'] as const)(
 test.each([
   ['ENOENT', undefined],
   ['is empty', '\n'],
+  ['ends with a space', 'secret \n'],
   ['not UTF-8', Uint8Array.of(0xff)],
   ['72 bytes', 'x'.repeat(73)],
 ])('an unusable file ends the start: %s', async (cause, content) => {
