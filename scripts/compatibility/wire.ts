@@ -1,6 +1,6 @@
 /** Differences that fit no table: gRPC and HTTP on the wire, and discovery. */
 
-export const ON_THE_WIRE = `- Responses are never compressed. etcd compresses them if the client sends \`grpc-encoding: gzip\`.
+export const ON_THE_WIRE = `- gRPC responses are never compressed. etcd compresses them if the client sends \`grpc-encoding: gzip\`.
 - The content type of a response is always \`application/grpc\`, without the suffix of the request's content type.
 - A unary call with two messages, no message or a truncated message fails with Internal. etcd uses the first message, or returns Unknown.
 - A request without \`:scheme\` or \`:path\`, or with a \`te\` other than \`trailers\`, is a protocol error, as RFC 9113 requires.

@@ -1,16 +1,17 @@
 /** The HTTP endpoints of the client port and of the metrics listeners (etcd-behaviour §5.2). */
 
+import { constants, gzipSync } from 'node:zlib';
 import { SELF_CHECK_PARAMETER } from '#core/base/self-check.ts';
 import { withAccessControl, type AccessOptions } from './access.ts';
 import { addHealthChecks } from './health-checks.ts';
 import { healthHandler, type HealthOptions } from './health.ts';
-import { type HttpHandler, type HttpResponse, goJson, methodNotAllowed } from './http-message.ts';
+import { type HttpHandler, goJson, methodNotAllowed } from './http-message.ts';
 import { Routes } from './routes.ts';
 
 export interface MetricsSource {
   readonly contentType: string;
   /** All metrics in the Prometheus text format. */
-  expose(): HttpResponse['body'] | Promise<HttpResponse['body']>;
+  expose(): string | Uint8Array | Promise<Uint8Array>;
   /** Starts the member's checks of itself, without waiting for them. */
   requestSelfChecks?(): void;
 }
@@ -43,10 +44,23 @@ export function clientEndpoints(
 function addMonitoring(routes: Routes, { health, metrics }: EndpointOptions): void {
   routes.exact('/health', healthHandler(health));
   addHealthChecks(routes, health);
-  routes.exact('/metrics', async ({ query }) => {
-    if (query.has(SELF_CHECK_PARAMETER)) metrics.requestSelfChecks?.();
-    return { status: 200, headers: { 'Content-Type': metrics.contentType }, body: await metrics.expose() };
-  });
+  routes.exact('/metrics', metricsHandler(metrics));
+}
+
+/** The coding gzip in Accept-Encoding, unless its weight is 0. */
+const ACCEPTS_GZIP = /(?:^|,)\s*gzip\s*(?:$|,|;(?!\s*q=0(?:\.0*)?\s*(?:$|,)))/i;
+
+function metricsHandler(metrics: MetricsSource): HttpHandler {
+  /** Concurrent scrapes share one text, and so one compression. */
+  let last: { readonly text: string | Uint8Array; readonly packed: Uint8Array } | undefined;
+  return async (request) => {
+    if (request.query.has(SELF_CHECK_PARAMETER)) metrics.requestSelfChecks?.();
+    const [headers, text] = [{ 'Content-Type': metrics.contentType }, await metrics.expose()];
+    if (!ACCEPTS_GZIP.test(request.header('accept-encoding') ?? '')) return { status: 200, headers, body: text };
+    // Not on the thread pool, which the WAL's syncs need.
+    if (last?.text !== text) last = { text, packed: gzipSync(text, { level: constants.Z_BEST_SPEED }) };
+    return { status: 200, headers: { ...headers, 'Content-Encoding': 'gzip' }, body: last.packed };
+  };
 }
 
 // GET /version (etcd-behaviour §5.2).

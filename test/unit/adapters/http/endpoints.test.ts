@@ -1,3 +1,4 @@
+import { gunzipSync } from 'node:zlib';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { clientEndpoints, metricsEndpoints } from '#adapters/http/endpoints.ts';
 import type { AccessOptions } from '#adapters/http/access.ts';
@@ -320,4 +321,16 @@ describe('the client and metrics ports', () => {
     expect(await statusAndBody('/v3beta/kv/put', { method: 'POST' })).toEqual([200, '/v3/kv/put']);
     expect(await statusAndBody('/v3alpha/kv/put', { method: 'POST' })).toEqual([404, '404 page not found\n']);
   });
+});
+
+it.each([
+  ['gzip', true],
+  ['identity;q=0.1, GZIP;q=0.5, zstd', true],
+  ['gzip;q=0', false],
+  ['zstd, x-gzip', false],
+  ['', false],
+])('/metrics with Accept-Encoding "%s" is compressed: %s', async (accepted, isCompressed) => {
+  const { headers, body } = await send('/metrics', { headers: { 'accept-encoding': accepted } });
+  expect(headers['Content-Encoding']).toBe(isCompressed ? 'gzip' : undefined);
+  expect(isCompressed ? gunzipSync(body as Uint8Array).toString() : body).toBe('a_metric 1\n');
 });
