@@ -32,6 +32,8 @@ const STORED_TABLES: readonly StoredTable[] = [...ALL_TABLES, LONG_KEYS];
 
 /** Ended read transactions kept for reuse: a tenth of the cost of a new one. */
 const IDLE_TXNS_MAX = 16;
+/** For a new file. LMDB's default is the kernel's page size, and pages of 64 kB multiply the disk traffic. */
+const NEW_PAGE_BYTES = 4096;
 
 export interface EnvironmentOptions {
   /** The data file; the lock file is `<path>-lock`. */
@@ -235,6 +237,7 @@ export class Environment {
       maxReaders: READERS_MAX,
       mapSize: fittingMapBytes(options.path, options.mapSizeBytes),
       permissionsMode: FILE_MODE,
+      pageSize: NEW_PAGE_BYTES,
     };
     const flags = ENV_NO_SUBDIR | (options.noSync ? ENV_NO_SYNC : 0);
     this.#env.open(native, flags, 0);
