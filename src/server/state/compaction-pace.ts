@@ -14,7 +14,7 @@ export const BATCH_BYTES_MAX = 256 * 1024;
 /** Below this size, a commit's fixed cost dominates. */
 const BATCH_BYTES_MIN = 12 * 1024;
 /** A write of one key adds one version, so at this pace compactions keep up. */
-const BYTES_PER_WRITE = 1.25 * VERSION_BYTES;
+const VERSIONS_PER_WRITE = 1.25;
 /** A batch covers the writes of this period, so that a busy member does not spend its disk on small commits. */
 const DEMAND_PERIOD_MS = 500;
 /** 1,500 versions per second. On a fast disk, this limits the CPU time. */
@@ -42,10 +42,10 @@ export interface CompactionPaceDeps {
 export class CompactionPace {
   readonly #deps: CompactionPaceDeps;
   readonly #syncsMs: number[] = [];
-  /** The time and the count of writes when pacing began, and the bytes added since. */
+  /** The time and the count of writes when pacing began, and the versions deleted since. */
   #startMs = 0;
   #startWrites = 0;
-  #bytes = 0;
+  #versions = 0;
   /** The count of writes, and when it last changed. */
   #writes: number;
   #writtenMs: number;
@@ -68,13 +68,15 @@ export class CompactionPace {
   get batchBytes(): number {
     if (this.#isIdle) return BATCH_BYTES_MAX;
     const periods = Math.max(1, (this.#updatedMs - this.#startMs) / DEMAND_PERIOD_MS);
-    const demanded = this.#demandedBytes;
-    return Math.min(BATCH_BYTES_MAX, Math.max(this.#spareBatchBytes, demanded / periods, demanded - this.#bytes));
+    const demanded = this.#demandedVersions;
+    const demandedBytes = VERSION_BYTES * Math.max(demanded / periods, demanded - this.#versions);
+    return Math.min(BATCH_BYTES_MAX, Math.max(this.#spareBatchBytes, demandedBytes));
   }
 
-  /** Counts bytes that the compaction has added to the write buffer. */
-  add(bytes: number): void {
-    this.#bytes += bytes;
+  /** Counts a step that has examined `versions`, and has added `bytes` to the write buffer. */
+  add(versions: number, bytes: number): void {
+    // The bytes overstate the deletions of long keys, and the versions those of a step that keeps most of them.
+    this.#versions += Math.min(versions, bytes / VERSION_BYTES);
     this.#spareBytes = Math.max(this.#spareBytes - bytes, -this.#spareBatchBytes);
   }
 
@@ -105,7 +107,7 @@ export class CompactionPace {
     this.#updatedMs = nowMs;
     this.#isIdle = nowMs - this.#writtenMs >= Math.min(IDLE_MS_MAX, IDLE_COMMITS * this.#targetMs);
     if (this.#isIdle) this.#restart();
-    return this.#spareBytes < 0 && this.#bytes > this.#demandedBytes;
+    return this.#spareBytes < 0 && this.#versions > this.#demandedVersions;
   }
 
   /** How long a commit should take. */
@@ -113,13 +115,13 @@ export class CompactionPace {
     return COMMIT_MS + COMMIT_SYNCS * Math.min(this.#deps.lastSyncMs(), ...this.#syncsMs);
   }
 
-  get #demandedBytes(): number {
-    return BYTES_PER_WRITE * (this.#writes - this.#startWrites);
+  get #demandedVersions(): number {
+    return VERSIONS_PER_WRITE * (this.#writes - this.#startWrites);
   }
 
   #restart(): void {
     this.#startMs = this.#updatedMs;
     this.#startWrites = this.#writes;
-    this.#bytes = 0;
+    this.#versions = 0;
   }
 }

@@ -220,7 +220,7 @@ class FlushedJob implements Job<undefined> {
     metrics?.pauseMs.observe(monotonicMs() - startMs);
     const after = pendingBytes();
     this.#addedBytes += after - before;
-    this.#pace.add(after - before);
+    this.#pace.add(batch, after - before);
     if (!this.#isFlushing) {
       if (this.#addedBytes < this.#batchBytes() && (this.#budget?.leftBytes ?? Infinity) > 0) flusher.noteApplied();
       else this.#flush();
