@@ -165,14 +165,13 @@ export function restorePointsOf(...generations: readonly Generation[]): RestoreP
 
 /** Groups the generations that share a history ID, oldest first. Those without a record are left out. */
 export function groupByHistory(generations: readonly Generation[]): Generation[][] {
-  let groups: Generation[][] = [];
+  const groups = new Map<string, Generation[]>();
   for (const generation of generations) {
-    const ids = historyIdsOf(generation);
-    if (ids.length === 0) continue;
-    const linked = groups.filter((group) => historyIdsOf(...group).some((id) => ids.includes(id)));
-    groups = [...groups.filter((group) => !linked.includes(group)), [...linked.flat(), generation].sort(byAge)];
+    const linked = new Set(historyIdsOf(generation).flatMap((id) => groups.get(id) ?? []));
+    const group = [...linked, generation].sort(byAge);
+    for (const id of historyIdsOf(...group)) groups.set(id, group);
   }
-  return groups.sort(([a], [b]) => byAge(a as Generation, b as Generation));
+  return [...new Set(groups.values())].sort(([a], [b]) => byAge(a as Generation, b as Generation));
 }
 
 export function historyIdsOf(...generations: readonly Generation[]): string[] {
@@ -182,6 +181,14 @@ export function historyIdsOf(...generations: readonly Generation[]): string[] {
 /** A running writer adds log objects to a bucket that was emptied. They do not show that its history is there. */
 export function isStray(generation: Generation): boolean {
   return generation.snapshots.length + historyIdsOf(generation).length === 0;
+}
+
+/** Whether nothing shows that a cluster has ever stored data here. A history record precedes the first upload. */
+export function isUnused(generations: readonly Generation[]): boolean {
+  return generations.every(
+    ({ snapshots, logs, clockRecords = [], origins = [], writers = [], closures = [] }) =>
+      [snapshots, logs, clockRecords, origins, writers, closures].flat().length === 0,
+  );
 }
 
 /** The generation of one history that reaches furthest, and its end. Times do not order them: a deposed leader may write late. */

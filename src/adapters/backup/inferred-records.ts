@@ -9,6 +9,7 @@ import {
   lastRestorePoint,
   restorePointsOf,
   type Generation,
+  type StoredClosure,
 } from './catalog.ts';
 import { closureText, historyRecordText, type HistoryRecord } from './history-records.ts';
 import { clusterTagOf, haveSameCluster, type RestorePoint } from './names.ts';
@@ -40,15 +41,20 @@ export function inferRecords(listed: readonly Generation[]): Inference {
     if (earlier === undefined) beginnings.push(recorded);
   }
   const groups = groupByHistory(named);
-  const closures = beginnings.flatMap((first) => {
-    const position = groups.findIndex((group) => group.includes(first));
-    return groups.slice(0, position).flatMap((group) => {
-      const last = endOfHistory(group);
-      if (last === undefined || !replaces(first, group, last.end)) return [];
+  let open: Generation[][] = [];
+  const closures: StoredClosure[] = [];
+  for (const group of groups) {
+    const first = beginnings.find((generation) => group.includes(generation));
+    open = open.filter((earlier) => {
+      const last = endOfHistory(earlier);
+      if (first === undefined || last === undefined || !replaces(first, earlier, last.end)) return true;
       const closure = { index: last.end.index, by: recordOf(first).id };
-      return { ...closure, name: closureText(last.newest.text, closure) };
+      closures.push({ ...closure, name: closureText(last.newest.text, closure) });
+      // A successor without a snapshot expires early, so the next one closes that history too.
+      return first.snapshots.length === 0;
     });
-  });
+    open.push(group);
+  }
   const generations = named.map((generation) => {
     const added = closures.filter(({ name }) => name.startsWith(`${generation.text}/`));
     return added.length === 0 ? generation : { ...generation, closures: [...(generation.closures ?? []), ...added] };

@@ -10,7 +10,7 @@
  *   restored cluster. A listing does not say what a cluster was restored from, so every restored one counts.
  */
 import { lastRestorePoint, newestChain, type Chain, type Generation } from './catalog.ts';
-import { newestRestorable, readHistories } from './histories.ts';
+import { newestRestorable, readHistories, type History } from './histories.ts';
 import { beginsRestored } from './inferred-records.ts';
 import { generationTag, type Mark, type RestorePoint } from './names.ts';
 
@@ -38,6 +38,8 @@ export interface LineageContext {
   readonly isAutomaticRestore: boolean;
   /** The member writes its backup to the listed destination. */
   readonly writesHere: boolean;
+  /** The history that the member has recorded. Retention or a merge may have left none of its marks within an old WAL. */
+  readonly own?: Pick<History, 'newest' | 'end'> | undefined;
   /** Only the conflict `ahead` counts. */
   readonly isOwnOnly?: boolean;
 }
@@ -79,6 +81,9 @@ export async function findConflict(
   const spans = generations.flatMap((generation) => spanOf(generation) ?? []).reverse();
   const counts = ({ text, end }: Span): boolean => end.index > (context.superseded[text] ?? -1);
   if (!spans.some(counts)) return undefined;
+  const { own } = context;
+  if (own !== undefined && own.end.index > Math.max(local.lastIndex, context.superseded[own.newest.text] ?? 0))
+    return { kind: 'ahead', generation: own.newest.text, end: own.end };
   const related: { span: Span; relation: Relation }[] = [];
   let hasOwn = false;
   for (const span of spans) {

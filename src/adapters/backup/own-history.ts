@@ -13,7 +13,7 @@ import { historyIdsOf, isStray, type Generation } from './catalog.ts';
 import { contenders, readHistories, type History } from './histories.ts';
 import { BEGIN_ANEW, closureText, historyRecordText, type HistoryRecord } from './history-records.ts';
 import { inferRecords } from './inferred-records.ts';
-import type { Superseded } from './lineage.ts';
+import { hasClusterTag, type Superseded } from './lineage.ts';
 import { locationOf, type LocalRecord } from './local-record.ts';
 import { standingOf, type BackedUpMember } from './member-log.ts';
 import { clusterTagOf, type RestorePoint } from './names.ts';
@@ -77,8 +77,8 @@ const POLL_MS_MAX = 30 * 60_000;
 export class OwnHistory {
   readonly #deps: OwnHistoryDeps;
   readonly #location: string;
-  /** Until the member has found or begun its history, the start may still change the stored record. */
-  #remembered: LocalRecord | undefined;
+  /** A record that the disk has refused. */
+  #unsaved: LocalRecord | undefined;
   #poll = { term: 0, periodMs: POLL_MS_MIN, dueMs: 0, isRunning: false };
   /** The operator's BEGIN_ANEW has been used, and is still stored. */
   #hasUsedPermit = false;
@@ -89,7 +89,7 @@ export class OwnHistory {
   }
 
   get #record(): LocalRecord {
-    return this.#remembered ?? this.#deps.lineage.load() ?? { began: 'existing' };
+    return this.#unsaved ?? this.#deps.lineage.load() ?? { began: 'existing' };
   }
 
   /** Call periodically. It lists the destination soon after an election, and then ever more rarely. */
@@ -233,30 +233,41 @@ export class OwnHistory {
     return this.#isLost(generations) ? { id: random, began: 'existing' } : { id, began };
   }
 
+  /** The histories that a new one closes. It leaves out those that a restorable successor has closed already. */
   #replaced(generations: readonly Generation[]): History[] {
-    const { lineage } = this.#deps;
     const histories = readHistories(generations);
-    const { id, replaces } = this.#record;
+    const restorableIds = new Set(histories.flatMap(({ chain, ids }) => (chain === undefined ? [] : ids)));
+    const hasRivals = contenders(histories).length > 1;
+    return histories
+      .filter(({ successorIds }) => !successorIds.some((id) => restorableIds.has(id)))
+      .filter((history) => this.#isOwnStray(history, generations) || this.#replaces(history, hasRivals));
+  }
+
+  #replaces({ newest, end }: History, hasRivals: boolean): boolean {
+    const { lineage } = this.#deps;
+    const { id, began, replaces } = this.#record;
     // An election in the old cluster after the restore loses nothing.
-    if (replaces !== undefined)
-      return histories.filter(({ newest, end }) => end.revision <= (replaces[newest.text] ?? 0));
+    if (replaces !== undefined) return end.revision <= (replaces[newest.text] ?? 0);
     // An operator's choice counts once. Nothing says which of several histories a snapshot or a directory came from.
-    if (id !== undefined || contenders(histories).length > 1) return [];
-    const superseded = lineage.superseded();
-    const { clusterTag, lastRevision = Infinity } = lineage.origin ?? {};
-    return histories.filter(
-      ({ newest, end }) =>
-        end.index <= (superseded[newest.text] ?? -1) &&
-        (clusterTagOf(newest.name) !== clusterTag || end.revision <= lastRevision),
-    );
+    if (id !== undefined || began === 'empty' || hasRivals) return false;
+    const origin = began === 'chosen' ? undefined : lineage.origin;
+    const hasOutgrown = origin?.clusterTag === clusterTagOf(newest.name) && end.revision > origin.lastRevision;
+    return !hasOutgrown && end.index <= (lineage.superseded()[newest.text] ?? -1);
+  }
+
+  /** Whether it is only what this cluster wrote before it noticed that the destination was emptied. */
+  #isOwnStray({ generations: [first], newest }: History, listed: readonly Generation[]): boolean {
+    const isLeft = listed.some((generation) => generation.text === first?.text && isStray(generation));
+    return this.#hasUsedPermit && isLeft && hasClusterTag(newest, this.#deps.member.clusterId);
   }
 
   #remember({ id, began }: HistoryRecord, index: number): void {
     const record = this.#record;
     if (id === record.id && record.location === this.#location) return;
-    this.#remembered = { ...record, began, id, index, location: this.#location };
+    this.#unsaved = { ...record, began, id, index, location: this.#location };
     try {
-      this.#deps.lineage.save(this.#remembered);
+      this.#deps.lineage.save(this.#unsaved);
+      this.#unsaved = undefined;
     } catch (error) {
       // A full or failing disk must not stop the backup.
       this.#deps.logger.warn("cannot record the backup's history in the data directory", { error: messageOf(error) });
@@ -276,6 +287,6 @@ function lostError(url: string): WriteRefusal {
   return new WriteRefusal(
     'history-lost',
     `${url} has lost this cluster's backup: mount its volume, or correct the URL. ` +
-      `If the backup is gone for good, run \`quorate backups ${shellWord(url)} --begin-anew\``,
+      `If both are right, run \`quorate backups ${shellWord(url)} --begin-anew\``,
   );
 }

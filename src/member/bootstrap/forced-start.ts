@@ -69,13 +69,13 @@ async function refuseRunning({ network, signal }: LogDeps, others: readonly Memb
 }
 
 /** Creates or removes the marker. Call after each successful start. */
-export function noteForced({ directory, config, options: { logger } }: LogDeps): void {
+export function noteForced({ directory, config, options: { logger } }: LogDeps, log: OpenedLog): void {
   if (!config.forceNewCluster) return directory.remove('forced');
   if (directory.read('forced') === true) {
     return logger.warn('--force-new-cluster was carried out by an earlier start, and does nothing now: leave it out');
   }
-  // Before the marker, so that a crash in between repeats both.
-  directory.chooseOverBackup();
+  // Before the marker, so that a crash in between repeats both. A flag that outlived the disk does not choose an empty cluster.
+  if (log.isBootstrap !== true) directory.chooseOverBackup();
   directory.write('forced', true);
 }
 

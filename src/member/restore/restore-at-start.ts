@@ -3,7 +3,7 @@
  * exists and is empty permits a bootstrap. wiring/stale-data-check.ts covers a member with data.
  */
 import { fileURLToPath } from 'node:url';
-import type { Generation } from '#adapters/backup/catalog.ts';
+import { isUnused, type Generation } from '#adapters/backup/catalog.ts';
 import { contenders, dismissalAdvice, readHistories, rivalryText } from '#adapters/backup/histories.ts';
 import { keyId, NO_KEY, parseBackupKey, type BackupKey } from '#adapters/backup/key.ts';
 import { supersede } from '#adapters/backup/lineage.ts';
@@ -45,8 +45,7 @@ export async function restoreAtStart(
       });
     },
   );
-  const histories = readHistories(generations);
-  if (histories.length === 0) {
+  if (isUnused(generations)) {
     logger.warn('there is nothing to restore in the backup yet: beginning without data', { from: url });
     return;
   }
@@ -56,7 +55,7 @@ export async function restoreAtStart(
         'Check that the store lists all objects; to start with an empty cluster, use an empty backup destination',
     );
   }
-  const rivals = contenders(histories);
+  const rivals = contenders(readHistories(generations));
   if (rivals.length > 1)
     throw new Error(`${config.dataDir} has no data, and ${rivalryText(rivals)}: ${dismissalAdvice(url)}`);
   const startMs = performance.now();

@@ -8,7 +8,7 @@ import {
 } from '#adapters/backup/catalog.ts';
 import { JUMP_TOLERANCE_MS } from '#adapters/backup/clock-records.ts';
 import { gapsOf, unreachableEnd } from '#adapters/backup/gaps.ts';
-import { historyOf, readHistories } from '#adapters/backup/histories.ts';
+import { contenders, historyOf, newestRestorable, readHistories } from '#adapters/backup/histories.ts';
 import { TargetError, findTarget, historiesFor, type Target } from '#adapters/backup/target.ts';
 import type { TimeCut } from '#adapters/backup/time-cut.ts';
 import { candidateOf } from '#adapters/backup/time-rules.ts';
@@ -89,13 +89,17 @@ function missingNewest(generations: readonly Generation[], target: Target, chain
   return text === undefined ? undefined : { cause: 'missing', text };
 }
 
-/** Whether the time is after the end of the chain's generation, and the next one of its history lacks the following write. */
+/** Whether the time is after the end of the chain's generation, and no generation can restore the following write. */
 function liesInGap(
   generations: readonly Generation[],
   { generation, end }: Chain,
   { targetMs, knownMs }: TimeCut,
 ): boolean {
   if (targetMs === knownMs || candidateOf(generation, targetMs)?.endsBefore !== true) return false;
-  const history = historyOf(readHistories(generations), generation);
-  return history !== undefined && gapsOf(history).some(({ first }) => first === end.revision + 1);
+  const histories = readHistories(generations);
+  const history = historyOf(histories, generation);
+  if (history === undefined) return false;
+  if (gapsOf(history).some(({ first }) => first === end.revision + 1)) return true;
+  const isLast = newestRestorable(histories)?.generation.text === generation.text;
+  return isLast && contenders(histories).some((current) => unreachableEnd(current) !== undefined);
 }

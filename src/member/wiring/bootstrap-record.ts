@@ -5,7 +5,7 @@
  * Invariant: a member that bootstraps is recorded before it sends a message or serves a client. The ConfigMap maps each member's
  * name to its cluster ID. Each member also records the peers that have served, which may predate the ConfigMap.
  */
-import { readHistories } from '#adapters/backup/histories.ts';
+import { isUnused } from '#adapters/backup/catalog.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '#core/base/thrown.ts';
 import type { OpenedLog } from '../bootstrap/open-log.ts';
@@ -114,7 +114,7 @@ export class BootstrapRecord {
     const generations = await this.#retrying('list the backup', () =>
       listWithin(backup.to, LIST_TIMEOUT_MS, this.#signal),
     );
-    if (readHistories(generations).length === 0) return;
+    if (isUnused(generations)) return;
     throw usedBackupError(dataDir, backup.to, 'restore it, or choose another --backup-to');
   }
 }

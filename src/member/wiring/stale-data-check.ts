@@ -80,7 +80,6 @@ export class StaleDataCheck {
     }
     // An empty destination may be the mount point of a volume that comes later.
     if (generations.length === 0) {
-      if (backup.keepLocalData === true) this.#directory.chooseOverBackup();
       if (backup.writesHere) this.#deferred = this.#lateCheck(member, local, backup);
       return;
     }
@@ -118,11 +117,14 @@ export class StaleDataCheck {
       return undefined;
     }
     // A dismissed history was given up, even if this disk is an older state of it.
-    const dismissed = readHistories(generations).filter(({ state }) => state === 'dismissed');
+    const histories = readHistories(generations);
+    const dismissed = histories.filter(({ state }) => state === 'dismissed');
+    const ownId = this.#directory.read('backupHistory')?.id ?? '';
     const conflict = await findConflict(generations, local, {
       superseded: { ...recorded, ...supersede(dismissed.flatMap((each) => each.generations)) },
       isAutomaticRestore: this.#directory.read('automaticRestore') !== undefined,
       writesHere: backup.writesHere,
+      own: histories.find(({ ids }) => ids.includes(ownId)),
       // Without --restore-from, a test restore at the same destination must not stop the member.
       isOwnOnly: config.restoreFrom === undefined,
     });
@@ -135,7 +137,8 @@ export class StaleDataCheck {
       generation: conflict.generation,
       backupRevision: conflict.end.revision,
     });
-    this.#directory.chooseOverBackup();
+    if (conflict.kind === 'empty') this.#directory.write('backupHistory', { began: 'empty' });
+    else this.#directory.chooseOverBackup();
     this.#supersede(generations);
     return undefined;
   }

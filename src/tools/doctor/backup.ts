@@ -40,10 +40,7 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
     'run `quorate backups`: restore the history that you need, and give up the others with `quorate backups --dismiss GENERATION`',
   ],
   ['archived', 'retrieve the objects, and remove the rule that archives them: see docs/object-stores.md'],
-  [
-    'history-lost',
-    'mount its volume, or correct --backup-to; if the backup is gone for good, run `quorate backups --begin-anew`',
-  ],
+  ['history-lost', 'mount its volume, or correct --backup-to; if both are right, run `quorate backups --begin-anew`'],
   ['needs-key', 'set --backup-key-file on this member, as on its peers'],
 ]);
 /** The problems that do not depend on what the leader has written. */

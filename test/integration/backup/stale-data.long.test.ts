@@ -1,7 +1,7 @@
 /** A sole member whose volume may be older than its backup. */
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { rm, writeFile } from 'node:fs/promises';
+import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -78,6 +78,26 @@ test('with only --backup-to, a member refuses a volume older than its own backup
   await member.server.restart(['--restore-from=', '--unsafe-no-fsync']);
   await member.put('forked');
   await expect.poll(() => member.destination.restore().catch(String)).toContain('2 histories with data');
+});
+
+test('flags that were left in place choose nothing while the backup is away', async () => {
+  const member = await SoleMember.start(cleanups);
+  const folder = join(member.destination.dir, 'backup');
+  const flags = ['--restore-from=', '--force-new-cluster', '--restore-keep-local-data'];
+  await member.putAndStop('real');
+  await member.loseVolume();
+  await rename(folder, `${folder}.away`);
+  await writeFile(folder, '');
+  for (const value of ['empty', 'restarted']) {
+    await member.server.restart(flags);
+    await member.putAndStop(value);
+  }
+  await rm(folder);
+  await rename(`${folder}.away`, folder);
+  await member.server.restart(flags);
+  await expect
+    .poll(async () => (await member.destination.lines()).map(({ history }) => history))
+    .toEqual(['open', 'open']);
 });
 
 test('a member on a rolled-back volume starts during a bucket outage, exits when the bucket returns, and leaves the backup intact', async () => {

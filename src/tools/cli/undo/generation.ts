@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { lastRestorePoint, type Generation } from '#adapters/backup/catalog.ts';
-import { generationTag } from '#adapters/backup/names.ts';
+import { hasClusterTag } from '#adapters/backup/lineage.ts';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
 import { listBackup } from '#adapters/backup/read-chain.ts';
 import { findTarget } from '#adapters/backup/target.ts';
@@ -33,7 +33,7 @@ export async function currentGeneration(store: ObjectStore, cluster: LiveCluster
     const { header, raftIndex, raftTerm } = await cluster.status();
     const current = generations.findLast((generation) => {
       const end = lastRestorePoint(generation);
-      if (end === undefined || !hasClusterId(generation, header?.clusterId ?? 0n) || end.term !== raftTerm)
+      if (end === undefined || !hasClusterTag(generation, header?.clusterId ?? 0n) || end.term !== raftTerm)
         return false;
       return (
         earliest.index <= end.index &&
@@ -59,10 +59,6 @@ export function namedGeneration(generations: readonly Generation[], name: string
   throw new Error(
     `${flag} must name one generation of the backup: ${generations.map((each) => generationChoice(each, flag)).join(', ')}`,
   );
-}
-
-export function hasClusterId({ name }: Generation, clusterId: bigint): boolean {
-  return name.tag.startsWith(generationTag(clusterId, ''));
 }
 
 export function generationChoice(generation: Generation, flag = '--generation'): string {

@@ -1,6 +1,7 @@
 /** Chooses the history and the Kubernetes prefix for an undo, checks that they fit the cluster, and plans from them. */
 import { lastRestorePoint, type Generation } from '#adapters/backup/catalog.ts';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
+import { hasClusterTag } from '#adapters/backup/lineage.ts';
 import { TargetError, type Target } from '#adapters/backup/target.ts';
 import { isEtcdError } from '#core/base/etcd-error.ts';
 import { keyText } from '#core/base/key-text.ts';
@@ -11,7 +12,7 @@ import { withPrefix, type History } from '../../undo/history.ts';
 import { planUndo, type Plan } from '../../undo/plan.ts';
 import { contradictingKey } from '../../undo/witnesses.ts';
 import { text } from '../data/command-parts.ts';
-import { currentGeneration, hasClusterId, listGenerations, namedGeneration } from './generation.ts';
+import { currentGeneration, listGenerations, namedGeneration } from './generation.ts';
 import type { LiveCluster } from './live-cluster.ts';
 import { LIVE, snapshotPath, withBackup, withSnapshot, type CommandContext } from './sources.ts';
 import { isSet, rootWord, type UndoOptions } from './undo-options.ts';
@@ -162,7 +163,7 @@ export async function chooseGeneration({ args, cluster }: UndoContext, store: Ob
   if (!('generation' in args)) return currentGeneration(store, cluster);
   const generation = namedGeneration(await listGenerations(store), text(args, 'generation'));
   const clusterId = (await cluster.status()).header?.clusterId ?? 0n;
-  if (hasClusterId(generation, clusterId) || isSet(args, 'allow-other-cluster')) return generation;
+  if (hasClusterTag(generation, clusterId) || isSet(args, 'allow-other-cluster')) return generation;
   throw otherGeneration(generation, 'it has another cluster ID');
 }
 

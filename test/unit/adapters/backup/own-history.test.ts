@@ -1,9 +1,11 @@
 /** What real writers record about their histories, and what a restore and retention then do. */
 import { describe, expect, test } from 'vitest';
+import { isUnused } from '#adapters/backup/catalog.ts';
 import { gapsOf } from '#adapters/backup/gaps.ts';
 import { contenders, readHistories } from '#adapters/backup/histories.ts';
 import { BEGIN_ANEW, closureText, DISMISSED } from '#adapters/backup/history-records.ts';
-import { supersede } from '#adapters/backup/lineage.ts';
+import { findConflict, supersede } from '#adapters/backup/lineage.ts';
+import { clusterTagOf } from '#adapters/backup/names.ts';
 import { findTarget, RivalHistories } from '#adapters/backup/target.ts';
 import { ancestryOf } from '#member/restore/ancestry.ts';
 import { planRestore, refuseFuture } from '#member/restore/restore-plan.ts';
@@ -144,6 +146,69 @@ test('a cluster whose disks were all reverted begins a rival history, even with 
   expect(contenders(readHistories(rig.generations)).map(({ began }) => began)).toEqual(['existing', 'forked']);
 });
 
+test('a cluster that began empty replaces nothing, whatever its flags have chosen', async () => {
+  const rig = newRig();
+  await run(rig);
+  replaceCluster(rig, 50);
+  await run(rig, { record: { began: 'empty' }, superseded: supersede(rig.generations) });
+  expect(states(rig)).toEqual(['open', 'open']);
+});
+
+test.each([
+  ['chosen', 'replaced'],
+  ['restored', 'open'],
+] as const)('for %s data, a history beyond the origin in its directory is %s', async (began, state) => {
+  const rig = newRig();
+  await run(rig);
+  const origin = { clusterTag: clusterTagOf(rig.generations[0]!.name), revision: 2, lastRevision: 2 };
+  replaceCluster(rig, 50);
+  await run(rig, { record: { began }, origin, superseded: supersede(rig.generations) });
+  expect(states(rig)).toEqual([state, 'open']);
+});
+
+test('each of many restores closes one history', async () => {
+  const rig = new ClockRig(SECOND_MS);
+  for (let count = 0; count < 5; count++) {
+    replaceCluster(rig, 10 * count);
+    await run(rig, { superseded: supersede(rig.generations) });
+  }
+  expect(rig.generations.map(({ closures }) => closures?.length)).toEqual([1, 1, 1, 1, 0]);
+});
+
+test('a disk is behind its recorded history, even if no mark of that is left within its WAL', async () => {
+  const rig = newRig();
+  await run(rig, {}, 3 * KEEP_MS);
+  const local = {
+    firstIndex: 0,
+    lastIndex: 3,
+    revision: 4,
+    revisionMax: 4,
+    isEmpty: false,
+    hasMark: () => Promise.resolve(true),
+  };
+  const context = { superseded: {}, isAutomaticRestore: false, writesHere: true, isOwnOnly: true };
+  const [own] = readHistories(rig.generations);
+  expect(await findConflict(rig.generations, local, { ...context, own })).toMatchObject({ kind: 'ahead' });
+});
+
+test('a time within a generation that lacks its snapshot is not restored from the one before', async () => {
+  const rig = new ClockRig(SECOND_MS);
+  const { record } = await run(rig);
+  await run(rig, { record, keyId: KEY }, 9 * SECOND_MS);
+  rig.store.removeAll(`${KEY}/snapshot-`);
+  expect(planRestore(rig.generations, { timeMs: rig.nowMs - 3000 }, new Map()).shortfall?.cause).toBe('missing');
+});
+
+test('a destination counts as unused only if nothing but history records remain', async () => {
+  const rig = newRig();
+  rig.lead(MACHINE);
+  await rig.idle(10 * SECOND_MS);
+  for (const part of ['/snapshot-', '/log-']) rig.store.removeAll(part);
+  expect(isUnused(rig.generations)).toBe(false);
+  rig.store.removeAll('/clock-');
+  expect([rig.generations.length, isUnused(rig.generations)]).toEqual([1, true]);
+});
+
 test("a forced member leaves its former cluster's generation alone", async () => {
   const rig = newRig();
   await run(rig);
@@ -216,10 +281,12 @@ describe('a destination that has lost the history', () => {
         'history-lost',
         [],
       ]);
+      // The log then does not reach back to what the writer has added meanwhile.
+      if (round === 1) member.releasedIndex = rig.history.last;
       store(rig, BEGIN_ANEW);
     }
     await rig.write(15 * SECOND_MS);
-    expect([states(rig), rig.store.objects.has(BEGIN_ANEW)]).toEqual([['open'], false]);
+    expect([rig.restore({}).index, rig.store.objects.has(BEGIN_ANEW)]).toEqual([rig.history.last, false]);
   });
 
   test('is not mistaken for what an earlier accident left on the mount point', async () => {
