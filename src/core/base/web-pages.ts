@@ -9,8 +9,8 @@
 export type HeaderOf = (name: string) => string | undefined;
 
 const IP_ADDRESS = /^[\d.]+$|:/;
-/** Single labels, and the domains that are reserved for private use. */
-const PRIVATE_NAME = /^[^.]*$|\.(?:localhost|local|internal|home\.arpa)\.?$/;
+/** Single labels, the domains that are reserved for private use, and Kubernetes' Services. */
+const PRIVATE_NAME = /^[^.]*$|\.(?:localhost|local|internal|svc|home\.arpa)\.?$/;
 
 /** A page can remove neither header. A few programs send them too. */
 export function mayBeBrowser(header: HeaderOf): boolean {

@@ -23,10 +23,8 @@ export const DEFAULT_OPTIONS: Options = {
   'watch-progress-notify-interval': 5_000_000_000,
 };
 
-/** Members recognize only a CA that the commands created. Under a given one, the commands issue the same certificates. */
-export function newClusterOptions(isCaGiven: boolean): Options {
-  return isCaGiven ? { ...DEFAULT_OPTIONS, 'peer-cert-usage': 'server' } : DEFAULT_OPTIONS;
-}
+/** By themselves, members require that usage only under a CA that the commands created. `rotate-ca` may bring another. */
+export const NEW_CLUSTER_OPTIONS: Options = { ...DEFAULT_OPTIONS, 'peer-cert-usage': 'server' };
 
 const ADDRESS_KEY = /^(?:listen-|advertise-client-urls$|initial-advertise-peer-urls$)/;
 /** These describe one member, or could make it begin a cluster of its own. */

@@ -204,6 +204,7 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
     [{ networkPolicy: {} }, /has no authentication.*clients=namespace.*clients=anyone.*auth.secretName/s],
     [{ networkPolicy: { enabled: true } }, /has no authentication/],
     [{ networkPolicy: {}, tls: { secretName: 'a', requireClientCertificate: false } }, /has no authentication/],
+    [{ networkPolicy: { enabled: false, clientsFrom: [{ podSelector: {} }] } }, /no longer turns clientsFrom off/],
     [{ networkPolicy: { clients: 'all' } }, /clients/],
     [{ networkPolicy: { clients: 'anyone', clientsFrom: [{ podSelector: {} }] } }, /clientsFrom has no effect/],
     [{ members: 2 }, /members/],

@@ -5,6 +5,11 @@ an upgrade, which would cut clients off. Renders nothing.
 {{- $clients := include "quorate.clients" . }}
 {{- $prefix := include "quorate.dependency" . | replace "/" "." }}
 {{- if $prefix }}{{ $prefix = print $prefix "." }}{{ end }}
+{{- with .Values.networkPolicy }}
+{{- if and .clientsFrom (not .clients) (eq (toString .enabled) "false") }}
+{{- fail "networkPolicy.enabled=false no longer turns clientsFrom off: set networkPolicy.clients=listed to apply the list, or remove it" }}
+{{- end }}
+{{- end }}
 {{- if not $clients }}
 {{- fail (list
   (printf "%s has no authentication, so every pod could read and write it. Set one of these values:" (include "quorate.name" .))

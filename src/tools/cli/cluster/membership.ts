@@ -3,7 +3,7 @@ import { existsSync, fchmodSync, fstatSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { messageOf } from '#core/base/thrown.ts';
 import { bootstrapDirectory } from '#member/offline/offline-member.ts';
-import { newClusterOptions, readInstalled, requireInstalled } from '../../cluster/config-file.ts';
+import { NEW_CLUSTER_OPTIONS, readInstalled, requireInstalled } from '../../cluster/config-file.ts';
 import { SECRET } from '../../cluster/files.ts';
 import { locateCluster, type ClusterAddress } from '../../cluster/identity.ts';
 import { init } from '../../cluster/init.ts';
@@ -47,7 +47,7 @@ export function runInit(context: Context, args: Args): Promise<Outcome> {
     const given = givenSettings(args);
     // This command creates the key at that path.
     const missingKeyFile = given.missingKeyFile === layout.backupKey ? undefined : given.missingKeyFile;
-    const options = newClusterOptions('cacert' in args);
+    const options = NEW_CLUSTER_OPTIONS;
     const choice = chooseSettings(context, { ...given, missingKeyFile }, installed, { options });
     if ('ca-key' in args && choice.caCertificates === undefined) throw new BadArguments('give --cacert with --ca-key');
     const setup = setupOf(context, args, {}, await withNewKeys(choice));

@@ -3,7 +3,7 @@ import { resolve, sep } from 'node:path';
 import { FORCE_NEW_CLUSTER } from '#core/raft/rejoining-advice.ts';
 import type { BackupKey } from '#adapters/backup/key.ts';
 import type { Target } from '#adapters/backup/target.ts';
-import { newClusterOptions, readInstalled } from '../../cluster/config-file.ts';
+import { NEW_CLUSTER_OPTIONS, readInstalled } from '../../cluster/config-file.ts';
 import { describeMember } from '../../cluster/description.ts';
 import { isFile } from '../../cluster/files.ts';
 import { locateCluster } from '../../cluster/identity.ts';
@@ -39,7 +39,7 @@ export async function runRecover(context: Context, args: Args): Promise<Outcome>
     const installed = installedSettings(host.layout, readInstalled(host.layout));
     const given = givenSettings(args);
     const isUnknown = installed.options === undefined && invitation === undefined;
-    const stored = isUnknown ? { options: newClusterOptions('cacert' in args) } : (invitation?.settings ?? {});
+    const stored = isUnknown ? { options: NEW_CLUSTER_OPTIONS } : (invitation?.settings ?? {});
     const settings = chooseSettings(context, given, installed, stored);
     completeSettings(settings, WITHOUT_CA);
     // The invitation's name and address are those of the machine that it was made for.

@@ -255,6 +255,7 @@ describe('the client and metrics ports', () => {
       ],
       ['a container name', '/v3/watch', { headers: { host: 'etcd:2379', origin: 'http://etcd:2379' } }],
       ['a private domain', '/v3/watch', { headers: { host: 'a.cluster.local', origin: 'http://a.cluster.local' } }],
+      ["a Service's name", '/v3/watch', { headers: { host: 'q.app.svc:2379', origin: 'http://q.app.svc:2379' } }],
       ['an advertised name', '/v3/watch', { headers: rebound, access: { ownHosts: ['site.example'] } }],
       ['a whitelisted name', '/v3/watch', { headers: rebound, access: { hostWhitelist: ['site.example'] } }],
       ['any name with a login', '/v3/watch', { headers: rebound, access: { isAuthEnabled: () => true } }],
