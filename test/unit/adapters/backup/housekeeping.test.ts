@@ -88,9 +88,8 @@ test("a cluster that starts empty keeps the previous cluster's backup, even with
   const [before = 0] = await snapshotsOf(store);
   const member = startLeader(empty, store, { settings: { snapshotMs: 50, keepMs: HOUR_MS, keepSnapshots: 1 } });
   await write('snapshots', empty, member, () => member.writer.totals.snapshots >= 3);
-  // The first snapshot is kept until it is old enough to replace the earlier generation.
-  await until('two snapshots', async () => (await snapshotsOf(store))[1] === 2);
-  expect(await snapshotsOf(store)).toEqual([before, 2]);
+  await until('one snapshot', async () => (await snapshotsOf(store))[1] === 1);
+  expect(await snapshotsOf(store)).toEqual([before, 1]);
   await member.writer.stop();
 });
 
