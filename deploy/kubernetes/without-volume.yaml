@@ -119,6 +119,9 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            # The kubelet evicts the pod, with its data, beyond this limit. A LimitRange may set it too.
+            - name: ETCD_EPHEMERAL_STORAGE_BYTES
+              valueFrom: { resourceFieldRef: { resource: limits.ephemeral-storage, divisor: '1' } }
           envFrom:
             - secretRef: { name: 'quorate-bucket' }
           resources: { 'limits': { 'memory': '1Gi' }, 'requests': { 'cpu': '250m', 'memory': '256Mi' } }

@@ -81,6 +81,8 @@ export class BackupWriter {
   readonly #attempts: Attempts;
   readonly #tasks: Record<'log' | 'removal' | 'snapshot' | 'merge' | 'idle' | 'origin', RetryState>;
   #position: BackupPosition | undefined;
+  /** The position whose generation has vanished, as with its volume. It may return. */
+  #lostPosition: BackupPosition | undefined;
   /** The last entry that applied() has seen. */
   #lastSeen: Pick<Entry, 'index' | 'term'> | undefined;
   #cancelTick: () => void = () => {};
@@ -301,8 +303,18 @@ export class BackupWriter {
       this.refusal = undefined;
     } catch (error) {
       this.refusal = error instanceof WriteRefusal ? error : undefined;
+      this.#addWaypoint();
       throw error;
     }
+  }
+
+  /** Without a position there is no failed upload that would divide the backlog. */
+  #addWaypoint(): void {
+    const { end, term, stamps } = this.#lostPosition ?? {};
+    const applied = this.#deps.member.applied();
+    const stamp = applied.term === term ? stamps?.stamp(applied) : undefined;
+    if (end !== undefined && stamp !== undefined)
+      this.#waypoints.plan(end, { ...stamp, mark: this.#recent.mark() ?? end.mark });
   }
 
   /**
@@ -527,6 +539,7 @@ export class BackupWriter {
     if (isGone === true) {
       // The next position is refused, unless an earlier generation of the history is left.
       if (this.#position === position) this.#position = undefined;
+      this.#lostPosition = position;
       this.totals.losses++;
     } else if (restorableTo < writtenTo) {
       position.base = undefined;

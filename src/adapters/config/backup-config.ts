@@ -19,6 +19,8 @@ export interface BackupConfig {
   readonly keepMs: number;
   /** 0 means no limit. */
   readonly keepSnapshots: number;
+  /** --ephemeral-storage-bytes. Default: only the volume limits the data directory. */
+  readonly storageLimitBytes?: number | undefined;
 }
 
 /** The backup that a sole member restores when it starts without data. */
@@ -46,6 +48,8 @@ export function readBackupConfig(values: OptionValues): BackupConfig | undefined
   const to = values.get('backup-to');
   if (to === '') return undefined;
   checkUrl(values, 'backup-to');
+  const storageBytes = values.get('ephemeral-storage-bytes');
+  if (storageBytes < 0) throw invalid(values, 'ephemeral-storage-bytes', 'it must not be negative');
   return {
     to,
     keyFile: values.get('backup-key-file'),
@@ -55,6 +59,7 @@ export function readBackupConfig(values: OptionValues): BackupConfig | undefined
     snapshotMs: atLeast(values, 'backup-snapshot-interval', SNAPSHOT_MS_MIN, '1m'),
     keepMs: lacksKeepUnit(values) ? Infinity : atLeast(values, 'backup-keep', 0, '0'),
     keepSnapshots: values.get('backup-keep-snapshots'),
+    storageLimitBytes: storageBytes || undefined,
   };
 }
 

@@ -170,6 +170,8 @@ export function makeBacklogHold(
     clock: deps.clock,
     logger: deps.logger.child('disk'),
     quotaBytes: deps.config.quotaBytes,
+    storageLimitBytes: deps.config.backup?.storageLimitBytes ?? Infinity,
+    fileBytes: () => state.backend.sizeBytes(),
     volumes,
     log: state.log,
     storedIndex: state.applied.index,

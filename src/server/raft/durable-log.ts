@@ -36,6 +36,8 @@ export interface LogUsage {
   readonly trimmableBytes: number;
   /** The size of the segments that release() would have deleted but for holdBacklog(). */
   readonly backlogBytes: number;
+  /** The size of all segments. The open one and the next, which is prepared early, count as full. */
+  readonly storedBytes: number;
 }
 
 export interface Backlog {

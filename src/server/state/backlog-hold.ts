@@ -2,13 +2,13 @@
  * Keeps the WAL segments that the backup still needs, so that an outage of its destination leaves no gap. Every member does so, because
  * any of them may lead when the destination returns.
  *
- * The backlog is bounded by the quota and by the volume's free space (VolumeGuard.backlogSpaceBytes). At the bound, only the oldest
- * segments go: the backup may be further ahead than this member knows.
+ * The backlog is bounded by the quota, by the volume's free space (VolumeGuard.backlogSpaceBytes), and by a pod's storage limit. At the
+ * bound, only the oldest segments go: the backup may be further ahead than this member knows.
  */
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { DurableLog } from '../raft/durable-log.ts';
-import type { VolumeGuard } from './volume-guard.ts';
+import { BACKLOG_FREE_SHARE, type VolumeGuard } from './volume-guard.ts';
 
 const POLL_MS = 500;
 const REMIND_MS = 60_000;
@@ -25,6 +25,10 @@ export interface BacklogHoldDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly quotaBytes: number;
+  /** Beyond it, the kubelet evicts the pod and deletes its data, although the volume has space. Infinity if there is none. */
+  readonly storageLimitBytes: number;
+  /** The size of the database's file. */
+  readonly fileBytes: () => number;
   readonly volumes: Pick<VolumeGuard, 'backlogSpaceBytes'>;
   readonly log: Pick<DurableLog, 'holdBacklog' | 'release' | 'usage'>;
   /** The database's applied index when it was opened. */
@@ -54,13 +58,24 @@ export class BacklogHold {
   }
 
   #poll(): void {
-    const { clock, log, backup, volumes, quotaBytes } = this.#deps;
+    const { clock, log, backup } = this.#deps;
     this.#cancel = clock.after(POLL_MS, () => this.#poll());
-    const bytesMax = Math.max(0, Math.min(quotaBytes, log.usage().backlogBytes + volumes.backlogSpaceBytes));
-    const limit = bytesMax === quotaBytes ? 'the quota' : "the volume's free space";
+    const { limit, bytesMax } = this.#bound();
     log.holdBacklog({ index: backup.neededIndex, bytesMax, onOverflow: (lastIndex) => this.#warn(lastIndex, limit) });
     // A follower may have to list the destination for this, so it asks only when a segment is at stake.
     if (log.usage().backlogBytes > 0) backup.refresh();
+  }
+
+  #bound(): { readonly limit: string; readonly bytesMax: number } {
+    const { log, volumes, quotaBytes, storageLimitBytes, fileBytes } = this.#deps;
+    const { backlogBytes, storedBytes } = log.usage();
+    // As on the volume, a share stays free, and there is space for a copy of the database.
+    const storageSpaceBytes = (1 - BACKLOG_FREE_SHARE) * storageLimitBytes - storedBytes - 2 * fileBytes();
+    return [
+      { limit: 'the quota', bytesMax: quotaBytes },
+      { limit: "the volume's free space", bytesMax: Math.max(0, backlogBytes + volumes.backlogSpaceBytes) },
+      { limit: 'the ephemeral-storage limit', bytesMax: Math.max(0, backlogBytes + storageSpaceBytes) },
+    ].reduce((lowest, bound) => (bound.bytesMax < lowest.bytesMax ? bound : lowest));
   }
 
   #warn(lastIndex: number, limit: string): void {

@@ -31,7 +31,7 @@ const LARGE_VALUE_BYTES = 1.5 * 1024 ** 2;
  * The backup's backlog leaves this share of the volume free. By default, the kubelet evicts pods below 10%, or below 15%
  * if the images share the file system.
  */
-const BACKLOG_FREE_SHARE = 1 / 5;
+export const BACKLOG_FREE_SHARE = 1 / 5;
 /** A small database has few pages to reuse, so the headroom is at most this share of its file. */
 const HEADROOM_FILE_SHARE = 1 / 4;
 /**

@@ -174,6 +174,22 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
     expect(set?.spec).toHaveProperty('podManagementPolicy', 'Parallel');
   });
 
+  test("passes the pod's storage limit to a member without a volume, and only to that", () => {
+    const values = { members: 1, backup: { url: 's3://a/b' } };
+    const name = 'ETCD_EPHEMERAL_STORAGE_BYTES';
+    const valueFrom = { resourceFieldRef: { resource: 'limits.ephemeral-storage', divisor: '1' } };
+    const [container] = podOf({ ...values, persistence: { enabled: false } }).containers;
+    expect(container).toMatchObject({ env: expect.arrayContaining([{ name, valueFrom }]) as unknown });
+    expect(JSON.stringify(podOf(values))).not.toContain(name);
+    const command = parseCommandLine(
+      ['--backup-to=s3://a/b'],
+      { [name]: '107374182400' },
+      () => '',
+      () => true,
+    );
+    expect(command).toMatchObject({ config: { backup: { storageLimitBytes: 100 * 1024 ** 3 } } });
+  });
+
   test('can serve TLS to clients without certificates', () => {
     const [set] = ofKind(render({ tls: { secretName: 'tls', requireClientCertificate: false } }), 'StatefulSet');
     expect(serverConfig(set?.spec.template.spec)).toMatchObject({

@@ -106,6 +106,11 @@ env:
     valueFrom: { fieldRef: { fieldPath: metadata.name } }
   - name: NAMESPACE
     valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+  {{- if not .Values.persistence.enabled }}
+  # The kubelet evicts the pod, with its data, beyond this limit. A LimitRange may set it too.
+  - name: ETCD_EPHEMERAL_STORAGE_BYTES
+    valueFrom: { resourceFieldRef: { resource: limits.ephemeral-storage, divisor: '1' } }
+  {{- end }}
   {{- range .Values.extraEnv }}
   - {{ toJson . }}
   {{- end }}

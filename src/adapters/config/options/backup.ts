@@ -38,6 +38,13 @@ export const BACKUP_OPTIONS = [
     help: 'Maximum number of full snapshots of this cluster to keep, regardless of their age. 0 means no limit.',
   },
   {
+    name: 'ephemeral-storage-bytes',
+    type: 'int',
+    default: '0',
+    support: 'supported',
+    help: "A limit on the data directory that its file system does not report, such as a pod's ephemeral-storage limit. The WAL that waits for an absent backup stays below it. 0 means none.",
+  },
+  {
     name: 'backup-key-file',
     type: 'string',
     default: '',

@@ -65,7 +65,8 @@ export class SegmentList {
 
   usage(): Omit<LogUsage, 'writtenBytes'> {
     const trimmableBytes = sum(this.#sizes.slice(0, this.#unneeded(Infinity)));
-    return { deletedBytes: this.#deletedBytes, trimmableBytes, backlogBytes: this.#backlogBytes() };
+    const storedBytes = sum(this.#sizes) + 2 * this.#fullBytes;
+    return { deletedBytes: this.#deletedBytes, trimmableBytes, backlogBytes: this.#backlogBytes(), storedBytes };
   }
 
   /** `previousBytes`: the size at which the file before it has ended. */

@@ -58,30 +58,40 @@ test("an unreachable destination, an empty one and another cluster's backup rele
   }
 });
 
-test('a backlog is uploaded in objects of bounded size, with the times of the failed uploads', async () => {
-  const rig = new ClockRig(SECOND_MS);
-  const leader = rig.lead(STEADY);
-  await rig.write(3 * SECOND_MS);
-  rig.store.isAway = true;
-  const data = new Uint8Array(WAYPOINT_BYTES);
-  const points = [];
-  for (let round = 0; round < 3; round++) {
-    // The log itself keeps the small entry.
-    const large = vi.spyOn(leader.writer, 'applied').mockImplementationOnce((entry) => {
-      large.mockRestore();
-      leader.writer.applied({ ...entry, data });
-    });
-    await rig.write(2 * SECOND_MS);
-    await rig.idle(20 * SECOND_MS);
-    points.push({ index: rig.history.last, timeMs: rig.nowMs });
-  }
-  const before = rig.generations[0]?.logs.length ?? 0;
-  rig.store.heal();
-  await rig.write(15 * SECOND_MS);
-  const added = rig.generations[0]?.logs.slice(before) ?? [];
-  for (const [round, { index, timeMs }] of points.entries()) {
-    expect(added[round]?.end.index).toBeOneOf([index - 1, index]);
-    expect(rig.restore({ timeMs }).index).toBe(added[round]?.end.index);
-  }
-  expect([rig.generations.length, rig.restore({}).index]).toEqual([1, rig.history.last]);
-});
+test.each(['unreachable', 'empty'])(
+  'the backlog of an %s destination is uploaded in objects of bounded size, with their own times',
+  async (outage) => {
+    const rig = new ClockRig(SECOND_MS);
+    const leader = rig.lead(STEADY);
+    await rig.write(3 * SECOND_MS);
+    const before = rig.generations[0]?.logs.length ?? 0;
+    const stored = new Map(rig.store.objects);
+    if (outage === 'empty') {
+      rig.store.objects.clear();
+      leader.writer.checkListingSoon();
+      await rig.idle(3 * SECOND_MS);
+      expect(leader.writer.isWriting).toBe(false);
+    } else rig.store.isAway = true;
+    const data = new Uint8Array(WAYPOINT_BYTES);
+    const points = [];
+    for (let round = 0; round < 3; round++) {
+      // The log itself keeps the small entry.
+      const large = vi.spyOn(leader.writer, 'applied').mockImplementationOnce((entry) => {
+        large.mockRestore();
+        leader.writer.applied({ ...entry, data });
+      });
+      await rig.write(2 * SECOND_MS);
+      await rig.idle(20 * SECOND_MS);
+      points.push({ index: rig.history.last, timeMs: rig.nowMs });
+    }
+    for (const [name, object] of stored) rig.store.objects.set(name, object);
+    rig.store.heal();
+    await rig.write(15 * SECOND_MS);
+    const added = rig.generations[0]?.logs.slice(before) ?? [];
+    for (const [round, { index, timeMs }] of points.entries()) {
+      expect(added[round]?.end.index).toBeOneOf([index - 1, index]);
+      expect(rig.restore({ timeMs }).index).toBe(added[round]?.end.index);
+    }
+    expect([rig.generations.length, rig.restore({}).index]).toEqual([1, rig.history.last]);
+  },
+);

@@ -4,7 +4,7 @@ import type { Backlog } from '#server/raft/durable-log.ts';
 import { BacklogHold } from '#server/state/backlog-hold.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-function setUp() {
+function setUp(storageLimitBytes = Infinity) {
   const clock = new ManualClock();
   const state = { backlogBytes: 0, refreshes: 0, isLeader: true, calls: [] as string[], warnings: [] as string[] };
   const volumes = { backlogSpaceBytes: 5000 };
@@ -13,11 +13,19 @@ function setUp() {
     clock,
     logger: { ...silentLogger, warn: (message) => void state.warnings.push(message) },
     quotaBytes: 1000,
+    storageLimitBytes,
+    fileBytes: () => 100,
     volumes,
     log: {
       holdBacklog: (backlog) => void state.calls.push(`hold ${(held = backlog).index}`),
       release: (index) => void state.calls.push(`release ${index}`),
-      usage: () => ({ deletedBytes: 0, writtenBytes: 0, trimmableBytes: 0, backlogBytes: state.backlogBytes }),
+      usage: () => ({
+        deletedBytes: 0,
+        writtenBytes: 0,
+        trimmableBytes: 0,
+        backlogBytes: state.backlogBytes,
+        storedBytes: 200 + state.backlogBytes,
+      }),
     },
     storedIndex: 70,
     backup: { neededIndex: 7, refresh: () => void state.refreshes++ },
@@ -57,4 +65,11 @@ test('the leader warns once a minute of an overflow, and names the limit', () =>
   state.isLeader = true;
   for (const lastIndex of [9, 10]) poll(300, 0).onOverflow(lastIndex);
   expect(state.warnings).toEqual([expect.stringContaining("the volume's free space")]);
+});
+
+test("leaves 20% of a pod's storage limit free, and space for a copy of the database", () => {
+  const { state, poll } = setUp(1000);
+  expect([poll(0, 5000).bytesMax, poll(700, 5000).bytesMax, setUp(400).poll(0, 5000).bytesMax]).toEqual([400, 400, 0]);
+  poll(700, 5000).onOverflow(9);
+  expect(state.warnings).toEqual([expect.stringContaining('the ephemeral-storage limit')]);
 });

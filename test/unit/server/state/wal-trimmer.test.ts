@@ -14,7 +14,13 @@ function setUp(backedUpIndex: number) {
     volumes,
     log: {
       limitSegments: () => {},
-      usage: () => ({ deletedBytes: state.deletedBytes, writtenBytes: 0, trimmableBytes: 0, backlogBytes: 0 }),
+      usage: () => ({
+        deletedBytes: state.deletedBytes,
+        writtenBytes: 0,
+        trimmableBytes: 0,
+        backlogBytes: 0,
+        storedBytes: 0,
+      }),
       trim: (index, bytes, onDeleted) => onDeleted((state.deletedBytes = Math.min(index, state.deletedBytes + bytes))),
     },
     compactor: { awaitsFlush: true, trimmableIndex: 100 },
