@@ -3,8 +3,9 @@
  * body. The summary of the run prints each reason once.
  */
 import { spawnSync } from 'node:child_process';
+import { fixedRelease } from '#core/membership/etcd-releases.ts';
 import { findProgram } from './find-program.ts';
-import { etcdBinDir, etcdIsAtLeast, NO_ETCD } from './real-etcd.ts';
+import { etcdBinDir, etcdIsAtLeast, etcdVersion, NO_ETCD } from './real-etcd.ts';
 
 export interface Need {
   /** Why the machine does not meet the need, or undefined if it does. */
@@ -43,6 +44,10 @@ export function ability(what: string, file: string, ...args: string[]): Need {
 }
 
 export const LINUX: Need = need('Linux', () => process.platform === 'linux');
+/** quorate begins no mix with another one while authentication is on. */
+export const FIXED_ETCD: Need = optional(
+  need('a recent etcd in ETCD_BIN_DIR', () => fixedRelease(etcdVersion()) === undefined),
+);
 export const ROOT: Need = need('root', () => process.geteuid?.() === 0);
 export const ETCD: Need = () => (etcdBinDir() === undefined ? NO_ETCD : undefined);
 /** grpc-js differs from etcd on the wire (ADR 3). */

@@ -1,11 +1,11 @@
 /** A CA that issues and renews certificates. Keys and certificates go in and out as PEM. */
-import { createPublicKey, generateKeyPairSync, randomBytes, webcrypto } from 'node:crypto';
-import type { KeyObject, X509Certificate } from 'node:crypto';
+import { createPublicKey, generateKeyPairSync, randomBytes, webcrypto, X509Certificate } from 'node:crypto';
+import type { KeyObject } from 'node:crypto';
 import { isIP } from 'node:net';
 import { DAY_MS, HOUR_MS } from '#core/base/human-duration.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { x509 } from '#adapters/platform/tls/x509.ts';
-import { certificateFromDer, pemBlocks, privateKeyText, readPrivateKey } from '#adapters/x509/pem.ts';
+import { pemCertificates, privateKeyText, readPrivateKey } from '#adapters/x509/pem.ts';
 
 export const YEAR_MS: number = 365 * DAY_MS;
 const CA_VALIDITY_MS = 10 * YEAR_MS;
@@ -27,7 +27,7 @@ export function newKey(): string {
 }
 
 export function certificatesIn(pem: string): X509Certificate[] {
-  return pemBlocks(pem).flatMap(({ label, der }) => (label === 'CERTIFICATE' ? certificateFromDer(der) : []));
+  return pemCertificates(pem).map((text) => new X509Certificate(text));
 }
 
 /** A CA's file may also hold its key, which must not go where the certificates go. */

@@ -1,6 +1,7 @@
 /** What a machine's files say of its member, for the commands that only read. */
 import { readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { codeOf } from '#core/base/thrown.ts';
 import { readBackupKey } from '#adapters/backup/key.ts';
 import { fileDigest } from '#adapters/config/file-digest.ts';
 import { requireInstalled, storeOf, type Installed } from './config-file.ts';
@@ -17,7 +18,8 @@ export interface MemberDescription extends Installed {
   /** That key and the former ones beside it, as far as they are readable. */
   readonly keyFiles: readonly string[];
   /** Empty if this user may not read them. */
-  readonly backupVariables: Environment;
+  /** Throws if the file has a line that is not understood. Only the commands that need the variables should fail. */
+  backupVariables(): Environment;
   /** The certificates that this machine has issued to clients. */
   readonly clientFiles: readonly string[];
 }
@@ -38,7 +40,15 @@ export function describeMember(layout: Layout): MemberDescription {
     keyFiles: filesIn(dirname(keyFile), (name) => name.startsWith(basename(keyFile))).filter((path) =>
       ifReadable(() => isFile(path) && readBackupKey(path)),
     ),
-    backupVariables: ifReadable(() => storeOf(layout).environment()) ?? {},
+    backupVariables() {
+      try {
+        return storeOf(layout).environment();
+      } catch (error) {
+        // A user who may not read the file can bring credentials.
+        if (codeOf(error) === undefined) throw error;
+        return {};
+      }
+    },
     clientFiles: isPod
       ? filesIn(dirname(layout.pkiDir), (name) => name === 'apiserver-etcd-client.crt')
       : filesIn(layout.clientsDir, (name) => name.endsWith('.crt')),

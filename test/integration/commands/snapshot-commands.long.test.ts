@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { bucketsOf, recordsOf, snapOf } from '../../support/database-contents.ts';
 import { freePort } from '../../support/free-port.ts';
-import { ETCD, lacks } from '../../support/needs.ts';
+import { ETCD, FIXED_ETCD, lacks } from '../../support/needs.ts';
 import { lowerStorageForEtcd } from '../../support/openable-storage.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
@@ -160,7 +160,9 @@ describe.skipIf(lacks(ETCD))('snapshot commands', () => {
     await server.stop();
   });
 
-  test('three members restored from one file, including an etcd member, form one cluster', async () => {
+  test('three members restored from one file, including an etcd member, form one cluster', async ({ skip }) => {
+    // The snapshot has authentication on.
+    skip(lacks(FIXED_ETCD));
     const file = snapshotOf('quorate, saved by etcdctl');
     const kinds = { a: startQuorate, b: startEtcd, c: startQuorate };
     const urls: Record<string, string> = {};

@@ -3,14 +3,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { fixedRelease } from '#core/membership/etcd-releases.ts';
 import { AnonymousClient } from '../../support/anonymous-client.ts';
 import { AuthClient } from '../../support/auth-client.ts';
 import { expectError } from '../../support/expect-error.ts';
-import { ETCD, lacks, need, optional } from '../../support/needs.ts';
+import { ETCD, FIXED_ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdVersion } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 
@@ -66,9 +64,8 @@ test('three members that start together serve no anonymous request', async () =>
 });
 
 // Beside an older etcd the start fails: see auth-mix.long.test.ts.
-const RECENT = optional(need('a recent etcd in ETCD_BIN_DIR', () => fixedRelease(etcdVersion()) === undefined));
 
-test.skipIf(lacks(ETCD, RECENT))('an etcd member applies the entries too', async () => {
+test.skipIf(lacks(ETCD, FIXED_ETCD))('an etcd member applies the entries too', async () => {
   const cluster = await TestCluster.start(['quorate', 'etcd'], ['--bcrypt-cost=4']);
   onTestFinished(() => cluster.stop());
   const [own, etcd] = cluster.members;

@@ -14,12 +14,12 @@ export async function withLocalBackup(args: Args, name: 'url' | 'from'): Promise
     if (isNamed) return args;
     throw new Error(rightsAdvice() ?? "no member is set up on this machine: give the backup's URL");
   }
-  const { backupUrl, backupKeyFile, keyFiles, backupVariables } = member;
+  const { backupUrl, backupKeyFile, keyFiles } = member;
   const url = isNamed ? text(args, name) : backupUrl;
   if (url === undefined)
     throw new Error("this machine's member has no backup: give a URL, or add one with `quorate configure --backup-to`");
   const bringsCredentials = isNamed && Object.keys(process.env).some((variable) => CREDENTIALS.test(variable));
-  if (url === backupUrl && url.startsWith('s3:') && !bringsCredentials) await useVariables(backupVariables);
+  if (url === backupUrl && url.startsWith('s3:') && !bringsCredentials) await useVariables(member.backupVariables());
   // An unencrypted generation can be forged, so it does not pass for the backup of a member that has a key.
   const own = [...new Set([isNamed ? NO_KEY : (backupKeyFile ?? NO_KEY), ...keyFiles])];
   return { ...args, [name]: url, ...(args['key-file'] === '' && { 'key-file': own }) };
