@@ -16,6 +16,7 @@ const NOT_SHORT = ['long', 'plane'].map(suffix);
 const EXTENDED = [
   'attack/*',
   'doctor/campaign',
+  'faults/accidents',
   'faults/damage',
   'faults/every-fault',
   'faults/memory',

@@ -83,6 +83,13 @@ export const PARTS: readonly Part[] = [
     env: { CLUSTER_FAULTS: 'all' },
   },
   {
+    name: 'accidents',
+    summary: '50 rounds of backup accidents with a folder and with S3, on a new seed',
+    script: ['test', 'test/faults/accidents.long.test.ts'],
+    env: { ACCIDENT_ROUNDS: '50', TEST_LENGTH: 'full' },
+    missing: () => releaseCommit('0.7.0')(),
+  },
+  {
     name: 'differential',
     summary: '100,000 random operations on quorate and etcd, on a new seed',
     script: ['test', 'test/differential/differential'],
