@@ -100,6 +100,8 @@ export class BackupWriter {
   /** The names of objects that were found damaged. */
   readonly #damaged: string[] = [];
   #isListingIncomplete = false;
+  /** The generation has disappeared. That is a loss unless it returns, as with its volume. */
+  #hasVanished = false;
   readonly progress: BackupProgress;
   readonly history: OwnHistory;
   /** Why this member, as the leader, does not write. */
@@ -301,6 +303,9 @@ export class BackupWriter {
     try {
       this.#position = await this.#finder.find(await this.#deps.archive.list(this.#stopping.signal), term);
       this.refusal = undefined;
+      if (this.#position === undefined) return;
+      if (this.#hasVanished && this.#position.base === undefined) this.totals.losses++;
+      this.#hasVanished = false;
     } catch (error) {
       this.refusal = error instanceof WriteRefusal ? error : undefined;
       this.#addWaypoint();

@@ -267,6 +267,22 @@ describe('a destination that has lost the history', () => {
     expect([rig.generations.length, rig.restore({}).index]).toEqual([1, rig.history.last]);
   });
 
+  test.each([
+    [true, 0],
+    [false, 1],
+  ])('under a running writer, which returns (%s), counts as %i losses', async (returns, losses) => {
+    const rig = newRig();
+    const { writer } = rig.lead(MACHINE);
+    await rig.write(3 * SECOND_MS);
+    const saved = new Map(rig.store.objects);
+    rig.store.objects.clear();
+    await rig.idle(15 * SECOND_MS);
+    if (returns) for (const name of saved.keys()) rig.store.objects.set(name, saved.get(name)!);
+    else store(rig, BEGIN_ANEW);
+    await rig.idle(15 * SECOND_MS);
+    expect([writer.totals.losses, rig.restore({}).index]).toEqual([losses, rig.history.last]);
+  });
+
   test('gets no snapshot from a running writer until the operator says so, which counts once', async () => {
     const rig = newRig();
     const member = rig.lead(MACHINE, {
