@@ -13,7 +13,7 @@ import type { Caller } from './caller.ts';
 /** Permits up to this size may exceed the lane's limit by its floor, so that they need not wait behind large ones. */
 const SMALL_PERMIT_BYTES = 128 * 1024;
 
-export type Claimant = Pick<Caller, 'cancelled' | 'connection' | 'onCancel'>;
+export type Claimant = Pick<Caller, 'cancelled' | 'connection' | 'heldBytes' | 'onCancel'>;
 
 /** The pool as its lanes use it. */
 export interface LaneOwner {
@@ -118,6 +118,14 @@ export class Lane {
 
   waitingConnections(): unknown[] {
     return [...this.#queues].flatMap(([connection, [first]]) => (first?.claimant.cancelled ? [] : [connection]));
+  }
+
+  /** Whether a waiter's call holds a request of at least `bytes`. */
+  hasWaiterHolding(bytes: number): boolean {
+    for (const queue of this.#queues.values()) {
+      for (const { claimant } of queue) if ((claimant.heldBytes ?? 0) >= bytes) return true;
+    }
+    return false;
   }
 
   bytesOf(connection: unknown): number {

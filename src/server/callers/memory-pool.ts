@@ -7,7 +7,8 @@
  * Invariants:
  * - While the pool stays below half and the process is not under pressure, no client waits for memory, is throttled or is
  *   evicted. Only `calls` and `standing` keep their limits then, because they protect V8's heap.
- * - No read or request waits for memory while it holds a permit that others wait for.
+ * - A call that waits for its response's memory holds at most a permit of `requests`. Only `longReads` waits for other
+ *   lanes, and it does not wait for `requests` while such a call is in its queue.
  * - A release wakes the waiters in the same event-loop iteration or the next.
  */
 import type { Clock } from '#core/ports/clock.ts';
@@ -23,6 +24,8 @@ export const READ_BYTES_MAX = 2 * MIB;
 /** A write stays in memory as its request and as its log entry. */
 export const REQUEST_COPIES = 2;
 
+/** A request of this size may hold a permit of `requests`. The gateway takes one by the size of the JSON, which is larger. */
+const PERMITTED_REQUEST_BYTES_MIN = 32 * 1024;
 /** Above this share of the pool, there is a shortage. */
 const AMPLE_SHARE = 1 / 2;
 const FLOOR_SHARE = 1 / 40;
@@ -327,7 +330,9 @@ export class MemoryPool implements LaneOwner {
     // If the others have nothing left to return, a wait would never end. The read checks responseBytesMax itself.
     // A crowd keeps its lane up to one permit above the floor.
     const unreturnedBytes = this.floorBytes + Math.min(this.#borrowedBy(this.chunks), READ_BYTES_MAX);
-    return bytes + unreturnedBytes >= this.#wholeBytesMax(this.#returnableBytes) ? Infinity : bytes;
+    // A waiter keeps its request's permit, and so do the large writes that wait for their turn behind it.
+    const blockedBytes = lane.hasWaiterHolding(PERMITTED_REQUEST_BYTES_MIN) ? this.#borrowedBy(this.requests) : 0;
+    return bytes + unreturnedBytes >= this.#wholeBytesMax(this.#returnableBytes - blockedBytes) ? Infinity : bytes;
   }
 
   changed(byBytes: number): void {
