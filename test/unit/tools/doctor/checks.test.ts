@@ -111,7 +111,7 @@ const DOWN: Change = {
 };
 
 test.each([
-  ['response-size', 3, 5, /^warning .*"response-size" 3 times since its start, most recently 5.* ago; .*in pages$/],
+  ['response-size', 3, 5, /^warning .*"response-size" 3 times since its start, most recently 5.* ago; .*in parts$/],
   ['response-size', 3, 601, /^note /],
   ['response-size', 3, 90_000, /^ok /],
   ['response-size', 0, 5, /^ok /],
