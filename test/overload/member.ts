@@ -26,7 +26,7 @@ const logger: RootLogger = { ...silentLogger, level: 'error', panic: fail, fatal
 
 export type Rig = Awaited<ReturnType<typeof startMember>>;
 
-export async function startMember(memoryMib: number) {
+export async function startMember(memoryMib: number, warn: RootLogger['warn'] = () => {}) {
   const loop = new EventLoop();
   const disk = { syncMs: COST.sync, commitMs: COST.sync };
   const files = new MemoryFileSystem({ defer: (run) => loop.io.at(loop.nowMs + disk.syncMs, run) });
@@ -53,7 +53,7 @@ export async function startMember(memoryMib: number) {
       },
     }),
   );
-  const limits = clientLimits(loop, logger, registry, memory);
+  const limits = clientLimits(loop, { ...logger, child: () => ({ ...logger, warn }) }, registry, memory);
   const serving = { ...shared, ...limits, transport: H2Transport };
   const frontEnd = new FrontEnd({
     ...serving,

@@ -2,7 +2,7 @@
 
 import { WireError } from '#core/base/wire.ts';
 import { Code, contextCanceled, EtcdError, etcdError } from '#core/base/etcd-error.ts';
-import type { Limit } from '#server/callers/refusals.ts';
+import { type Limit, LimitError } from '#server/callers/refusals.ts';
 import { tokenOf } from './admission.ts';
 import { statusOf } from './status.ts';
 import type { CallEnvironment } from './call-environment.ts';
@@ -121,14 +121,14 @@ export abstract class CallBase implements RpcContext {
   }
 
   /** Marks the call as ended, records metrics and cancels the deadline. Returns the call's duration in ms. */
-  protected finish(code: Code, message = ''): number {
+  protected finish(code: Code, message = '', namedLimit?: Limit): number {
     this.isOver = true;
     this.#deadline?.cancel();
     this.#deadline = undefined;
     const tookMs = this.env.clock.monotonicMs() - this.startedMs;
     this.metrics.handled(code, tookMs / 1000);
     this.span?.end(code, message);
-    const limit = code === Code.OK ? undefined : LIMIT_OF_MESSAGE.get(message);
+    const limit = code === Code.OK ? undefined : (namedLimit ?? LIMIT_OF_MESSAGE.get(message));
     if (limit !== undefined) this.refused(limit);
     this.onFinish();
     return tookMs;
@@ -140,7 +140,7 @@ export abstract class CallBase implements RpcContext {
   protected failWith(error: unknown): void {
     const status = this.statusOf(error);
     if (this.isOver) return;
-    this.finish(status.code, status.message);
+    this.finish(status.code, status.message, status instanceof LimitError ? status.limit : undefined);
     this.transport.sendStatus(status.code, status.message);
   }
 

@@ -12,6 +12,7 @@ export const CAPACITY_REMEDIES: Readonly<Record<string, string>> = {
   'response-size': 'raise its memory limit, or read and delete large ranges in parts',
   'pending-requests': 'raise its memory limit, check its disk and CPU, or send fewer requests at once',
   watches: 'raise its memory limit, or open fewer watches',
+  leases: 'revoke unused leases, or raise its memory limit',
 };
 
 /** The other limits point to a fault of the client or of its network. */

@@ -18,6 +18,7 @@ import {
 } from '#core/gen/rpc.ts';
 import { TTL_SECONDS_MAX } from '#core/lease/lessor.ts';
 import type { Caller } from '../callers/caller.ts';
+import { LimitError } from '../callers/refusals.ts';
 import type { Server, ServerCore } from '../core.ts';
 import { RenewalSlots, RenewalStream, type RenewalSink } from './renewal-stream.ts';
 
@@ -66,7 +67,7 @@ export class LeaseApi {
     }
     if (request.TTL > TTL_SECONDS_MAX) throw etcdError('LeaseTTLTooLarge');
     const { requestIds, lessor, limits } = this.#deps;
-    if (lessor.size >= limits.leasesMax) throw etcdError('TooManyRequests');
+    if (lessor.size >= limits.leasesMax) throw new LimitError('leases', etcdError('TooManyRequests'));
     let ID = request.ID;
     while (ID === 0n || (request.ID === 0n && lessor.has(ID))) ID = requestIds.nextLeaseId();
     return this.#core.propose(caller, received('leaseGrant', encodeLeaseGrantRequest({ ID, TTL: request.TTL })));

@@ -1,4 +1,5 @@
 /** Counts and logs the requests that a limit refuses and the connections that it closes. docs/limits.md lists the limits. */
+import { EtcdError } from '#core/base/etcd-error.ts';
 import { silentLogger, type LogFields, type Logger } from '#core/ports/logger.ts';
 import { LimitedLogger } from '../limited-logger.ts';
 
@@ -16,12 +17,25 @@ const MESSAGES = {
   'response-size': 'refused a response that does not fit into the memory',
   'pending-requests': 'refused a request because too many of its kind are pending',
   watches: 'refused a watch because the watches or their keys exceed the limit',
+  leases:
+    'refused a lease because the leases have reached their limit: revoke unused ones, or raise the memory limit ' +
+    "(the container's, or systemd's MemoryMax), which allows up to 1,000,000",
   'slow-snapshot': 'ended a snapshot because its client stopped reading',
 } as const;
 
 export type Limit = keyof typeof MESSAGES;
 
 export const LIMITS = Object.keys(MESSAGES) as readonly Limit[];
+
+/** Gives the client one of etcd's errors, and names the limit for the log and the metric. */
+export class LimitError extends EtcdError {
+  readonly limit: Limit;
+
+  constructor(limit: Limit, { code, message, reason }: EtcdError) {
+    super(code, message, reason);
+    this.limit = limit;
+  }
+}
 
 export class Refusals {
   readonly #logger: Logger;

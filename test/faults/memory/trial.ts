@@ -26,7 +26,7 @@ const REFUSAL = /too many requests|request timed out|does not fit into the membe
 /** A member that installs a snapshot ends the ranges that it sends in chunks. */
 const ENDED_BY_SNAPSHOT = /was ended because this member is installing a snapshot/;
 /** The limits that refuse a request or a new connection. The others close a connection that is in use. */
-const REFUSING_LIMITS = new Set(['connections', 'pending-requests', 'response-size', 'watches']);
+const REFUSING_LIMITS = new Set(['connections', 'pending-requests', 'response-size', 'watches', 'leases']);
 /** A control must leave a fifth of the limit unused. */
 const CONTROL_SHARE = 0.8;
 /** etcd would take whatever a large limit allows, which the machine may not have. */

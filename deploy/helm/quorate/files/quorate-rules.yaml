@@ -170,7 +170,7 @@ groups:
       # The other limits point to a fault of a client, not to a member that is too small.
       - alert: quorateClientsRefused
         expr: |
-          quorate_client_refusals_total{limit=~"connections|memory|response-size|pending-requests|watches"} > 0
+          quorate_client_refusals_total{limit=~"connections|memory|response-size|pending-requests|watches|leases"} > 0
           and quorate_client_refusal_age_seconds < 600
         labels:
           severity: warning
@@ -183,6 +183,7 @@ groups:
             {{- else if eq $labels.limit "response-size" }}raise its memory limit, or read and delete large ranges in parts
             {{- else if eq $labels.limit "pending-requests" }}raise its memory limit, check its disk and CPU, or send fewer requests at once
             {{- else if eq $labels.limit "watches" }}raise its memory limit, or open fewer watches
+            {{- else if eq $labels.limit "leases" }}revoke unused leases, or raise its memory limit
             {{- end }}. Its log names the clients.
       # The window spans two of kube-apiserver's compactions, so that the history between them does not count as growth.
       - alert: quoratePrefixFillsStore
