@@ -1,5 +1,5 @@
 /** Decides whether a write is so large that it must be applied in slices: by its keys, or by the values that it reads. */
-import { EMPTY } from '../base/bytes.ts';
+import { EMPTY, compareBytes } from '../base/bytes.ts';
 import { CompareTarget, SortTarget } from '../gen/rpc.ts';
 import type { RangeRequest, RequestOp, TxnRequest } from '../gen/rpc.ts';
 import { POINTERS } from '../mvcc/key-index.ts';
@@ -18,6 +18,8 @@ export const FEW_VALUES = 3;
 
 /** The weight of a key whose value is also read, because values may be large. */
 const KEYS_PER_VALUE = 8;
+/** A listed key counts once per this many bytes, so that a small write's lists stay below LARGE_WRITE_BYTES. */
+const LISTED_KEY_BYTES = LARGE_WRITE_BYTES / LARGE_WRITE_KEYS;
 
 /**
  * A range at an explicit revision scans the history of its interval, whose length is unknown beforehand, however few
@@ -55,6 +57,26 @@ export function keyReadBytesOf(store: MvccStore, command: Command): number | und
     else bytes += Math.max(putBytes, POINTERS.find(store.reader, key)?.valueBytes ?? 0);
   });
   return bytes === Infinity ? undefined : bytes;
+}
+
+/** The txn's ranges that return only keys, in all branches. readValuesOf does not count them. */
+export function keyListsOf(command: Command): RangeRequest[] {
+  const lists: RangeRequest[] = [];
+  if (command.kind === 'txn')
+    forEachOp(
+      command.request,
+      ({ requestRange: range }) => range !== undefined && isKeyList(range) && lists.push(range),
+    );
+  return lists;
+}
+
+/** Judged without a scan, so a short list may have a few hundred keys more than LARGE_WRITE_KEYS. */
+export function isShortList(store: MvccStore, { key, rangeEnd, revision }: RangeRequest): boolean {
+  return revision <= 0 && !store.isAbove(key, scanEnd(key, rangeEnd), LARGE_WRITE_KEYS);
+}
+
+function isKeyList(range: RangeRequest): boolean {
+  return range.keysOnly && !range.countOnly && range.rangeEnd.length > 0 && !isSortedByValue(range);
 }
 
 /** The number of puts with `ignore_value`, in all branches. */
@@ -109,7 +131,7 @@ function forEachRead(command: Command, visit: (read: RangeRequest) => void): voi
     ({ requestPut: put, requestDeleteRange: deletion, requestRange: range, requestTxn: txn }) => {
       if (put !== undefined && (put.prevKv || put.ignoreValue)) visit(rangeOf(put.key, EMPTY));
       if (deletion?.prevKv === true) visit(rangeOf(deletion.key, deletion.rangeEnd));
-      if (range !== undefined && !range.countOnly) visit(range);
+      if (range !== undefined && !range.countOnly && !isKeyList(range)) visit(range);
       if (txn !== undefined) visitCompares(txn);
     },
   );
@@ -174,9 +196,23 @@ class WriteSize {
     return this;
   }
 
-  #addRead({ key, rangeEnd, revision, countOnly, keysOnly }: RangeRequest): void {
+  #addRead(range: RangeRequest): void {
+    const { key, rangeEnd, revision, countOnly, keysOnly } = range;
     if (revision > 0 && rangeEnd.length > 0) this.#keysLeft -= KEYS_OF_HISTORY;
+    else if (isKeyList(range)) this.#addKeyList(range);
     else this.addRange(key, rangeEnd, !countOnly && !keysOnly);
+  }
+
+  /** One scan finds both the number and the size of the keys. */
+  #addKeyList({ key, rangeEnd }: RangeRequest): void {
+    const end = scanEnd(key, rangeEnd);
+    const cursor = this.#store.reader.cursor('cur');
+    for (let found = cursor.seek(key); found && !this.isLarge; found = cursor.next()) {
+      const listed = cursor.key;
+      if (end !== undefined && compareBytes(listed, end) >= 0) break;
+      this.#keysLeft -= Math.ceil(listed.length / LISTED_KEY_BYTES);
+    }
+    cursor.close();
   }
 
   #addOperation({ requestRange: range, requestDeleteRange: deletes, requestTxn: txn }: RequestOp): void {

@@ -6,12 +6,21 @@
  *
  * A write that reads few values always fits, but a crowd of them may not. It needs a permit too, unless the spare memory
  * covers the worst case of all such writes in progress. That spares Kubernetes' updates a lookup.
+ *
+ * A measurement costs as much as a list of keys itself, so short lists are measured only in a shortage.
  */
 import { authorize } from '#core/apply/authorize.ts';
 import type { Proposal } from '#core/apply/proposal.ts';
 import { ResponseDropped, type ResponseMemory } from '#core/apply/response-memory.ts';
 import { measureWrite, type Footprint } from '#core/apply/write-footprint.ts';
-import { FEW_VALUES, keptValuesOf, keyReadBytesOf, readValuesOf } from '#core/apply/write-size.ts';
+import {
+  FEW_VALUES,
+  isShortList,
+  keptValuesOf,
+  keyListsOf,
+  keyReadBytesOf,
+  readValuesOf,
+} from '#core/apply/write-size.ts';
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import { WorkJob } from '#core/ports/job.ts';
 import type { Caller } from '../callers/caller.ts';
@@ -47,6 +56,12 @@ export class WriteMemory {
   /** Rejects with ResourceExhausted if the write was not proposed, and with ResponseDropped if it was applied. */
   run<T>(caller: Caller, write: Write, propose: Propose<T>): Promise<T> {
     const values = readValuesOf(write);
+    const lists = keyListsOf(write);
+    if (lists.length > 0) {
+      const isSmall =
+        values === 0 && this.#pool.spareBytes > 0 && lists.every((list) => isShortList(this.#deps.store, list));
+      return isSmall ? this.#runReserved(caller, 0, propose) : this.#runMeasured(caller, write, propose);
+    }
     if (values === 0) return propose();
     if (values > FEW_VALUES) return this.#runMeasured(caller, write, propose);
     const worstBytes = values * this.#deps.limits.requestBytesMax;

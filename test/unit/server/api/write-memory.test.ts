@@ -195,6 +195,36 @@ test('a crowd of small writes takes no permit while the memory is plentiful, or 
   }
 });
 
+const KEYS_ONLY: RequestOpInit = { requestRange: { key: keyAt(0), rangeEnd: Uint8Array.of(0), keysOnly: true } };
+
+function withKeys(count: number, keyBytes: number): Member {
+  const member = new Member();
+  for (let at = 0; at < count; at++) {
+    member.apply(received('put', encodePutRequest({ key: utf8Encode(`k1${at}`.padEnd(keyBytes)) })));
+  }
+  return member;
+}
+
+test('a short list of keys is measured only in a shortage', async () => {
+  const member = withKeys(500, 10);
+  expect(await member.write(txn([KEYS_ONLY]))).toBe('ok');
+  expect(member.permit).not.toHaveBeenCalled();
+  member.pool.noteProcessUse(0.65);
+  expect(await member.write(txn([KEYS_ONLY]))).toBe('ok');
+  expect(member.permit).toHaveBeenCalled();
+});
+
+test('a list of many keys that cannot fit is refused before its proposal', async () => {
+  const outcome = await withKeys(1000, 1000).write(txn(each(20, () => KEYS_ONLY)));
+  expect(outcome).toMatchObject({ code: Code.ResourceExhausted });
+});
+
+test('a list of a few huge keys is built only within the memory', async () => {
+  const [member, write] = [withKeys(4, MIB), txn(each(20, () => KEYS_ONLY))];
+  expect(await member.write(write)).toMatchObject({ code: Code.FailedPrecondition });
+  expect(member.apply(write, NO_RESPONSE).response).toBeUndefined();
+});
+
 test('a member that lags catches up before it refuses', async () => {
   const member = new Member().fill(KEYS);
   member.linearizable.mockImplementation(() => void member.apply(deletion(30, false)));
