@@ -81,7 +81,7 @@ export class BackupWriter {
   readonly #attempts: Attempts;
   readonly #tasks: Record<'log' | 'removal' | 'snapshot' | 'merge' | 'idle' | 'origin', RetryState>;
   #position: BackupPosition | undefined;
-  /** The position whose generation has vanished, as with its volume. It may return. */
+  /** The position whose generation has vanished, as with its volume. That is a loss unless it returns. */
   #lostPosition: BackupPosition | undefined;
   /** The last entry that applied() has seen. */
   #lastSeen: Pick<Entry, 'index' | 'term'> | undefined;
@@ -100,8 +100,6 @@ export class BackupWriter {
   /** The names of objects that were found damaged. */
   readonly #damaged: string[] = [];
   #isListingIncomplete = false;
-  /** The generation has disappeared. That is a loss unless it returns, as with its volume. */
-  #hasVanished = false;
   readonly progress: BackupProgress;
   readonly history: OwnHistory;
   /** Why this member, as the leader, does not write. */
@@ -304,8 +302,8 @@ export class BackupWriter {
       this.#position = await this.#finder.find(await this.#deps.archive.list(this.#stopping.signal), term);
       this.refusal = undefined;
       if (this.#position === undefined) return;
-      if (this.#hasVanished && this.#position.base === undefined) this.totals.losses++;
-      this.#hasVanished = false;
+      if (this.#lostPosition !== undefined && this.#position.base === undefined) this.totals.losses++;
+      this.#lostPosition = undefined;
     } catch (error) {
       this.refusal = error instanceof WriteRefusal ? error : undefined;
       this.#addWaypoint();
@@ -545,7 +543,6 @@ export class BackupWriter {
       // The next position is refused, unless an earlier generation of the history is left.
       if (this.#position === position) this.#position = undefined;
       this.#lostPosition = position;
-      this.totals.losses++;
     } else if (restorableTo < writtenTo) {
       position.base = undefined;
       this.totals.losses++;
