@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { expectError } from '../../support/expect-error.ts';
-import { ETCD, lacks } from '../../support/needs.ts';
+import { ETCD, FIXED_ETCD, lacks } from '../../support/needs.ts';
 import { lowerStorageForEtcd } from '../../support/openable-storage.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
@@ -202,7 +202,9 @@ describe('JSON web tokens', () => {
     cluster = await TestCluster.start(['etcd', 'quorate', 'quorate'], [...FLAGS, flag]);
     const [etcd, ours] = cluster.members as [ClusterMember, ClusterMember];
     await prepare(etcd.client);
-    await new AuthClient(ours.client).call('AuthEnable');
+    // quorate would refuse beside an old etcd.
+    await new AuthClient(etcd.client).call('AuthEnable');
+    await knownToken(cluster.members, loginAt(etcd, 'root', 'toor'));
     return [etcd, ours];
   }
 
@@ -312,7 +314,10 @@ describe.skipIf(lacks(ETCD))('authentication in a mixed cluster with etcd', () =
     for (const other of shown.slice(1)) expect(other).toEqual(shown[0]);
   }
 
-  test('a quorate member that joins by a Raft snapshot from etcd enforces the users and permissions in it', async () => {
+  test('a quorate member that joins by a Raft snapshot from etcd enforces the users and permissions in it', async ({
+    skip,
+  }) => {
+    skip(lacks(FIXED_ETCD));
     const flags = [...FLAGS, '--snapshot-count=20', '--experimental-snapshot-catchup-entries=5'];
     cluster = await TestCluster.start(['etcd'], flags);
     const [etcd] = cluster.members as [ClusterMember];

@@ -184,7 +184,7 @@ test('an in-process restart for a repair ignores changes made to --config-file s
   const { server, name } = member;
   const [file, url] = [join(temporaryDir(), 'config.yaml'), `http://${server.endpoint}`];
   const urls = { 'listen-client-urls': url, 'advertise-client-urls': url, 'listen-peer-urls': member.peerUrl };
-  writeFileSync(file, JSON.stringify({ name, 'data-dir': server.dataDir, ...urls }));
+  writeFileSync(file, JSON.stringify({ name, 'data-dir': server.dataDir, 'auto-disarm': false, ...urls }));
   await terminate(server);
   flipValue(server);
   await server.restart([`--config-file=${file}`]);

@@ -86,7 +86,7 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
     /** What the upgrade from a chart without the label quorate/store needs. */
     const FIRST_UPGRADE = { ...OPEN, strictSelectors: false };
 
-    /** A StatefulSet is compared in full, but for the label and the flag that its pods have gained. */
+    /** A StatefulSet is compared in full, but for the label, the flag and the variable that its pods have gained. */
     const identities = (chart: string, values: object): unknown[] =>
       render(chart, values, '--skip-tests')
         .filter(({ kind }) => kind !== 'NetworkPolicy')
@@ -96,6 +96,9 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
             delete metadata.labels?.['quorate/store'];
             const member = spec!.containers![0]!;
             member.args = member.args.filter((arg) => !arg.startsWith('--peer-cert-allowed-hostname='));
+            member.env &&= (member.env as { name: string }[]).filter(
+              ({ name }) => name !== 'ETCD_EPHEMERAL_STORAGE_BYTES',
+            );
           }
           return each.kind === 'StatefulSet'
             ? each

@@ -130,6 +130,7 @@ describe('the table of flags', () => {
   };
   const BY_NAME: Readonly<Record<string, string>> = {
     'prefix-quota': '/registry/events/=1GiB,/jobs/=5keys',
+    cors: 'https://a.example:443',
     'resource-type-quota': '25%',
     'feature-gates': 'InitialCorruptCheck=true',
     'cipher-suites': 'TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256',
