@@ -45,8 +45,10 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
 ]);
 /** The problems that do not depend on what the leader has written. */
 const ACCESS_PROBLEMS: readonly string[] = ['unwritable', 'error'];
-/** Every member sees them, and the leader reports them. They explain a backup that does not advance. */
-const DESTINATION_PROBLEMS: readonly string[] = ['shadowing', 'archived', 'incomplete', 'history-lost', 'needs-key'];
+/** Only an operator ends them, so they are shown even while the backup does not advance. */
+const CAUSES: readonly string[] = ['shadowing', 'archived', 'history-lost', 'needs-key'];
+/** Followers may see them too, but the leader's report suffices. */
+const DESTINATION_PROBLEMS: readonly string[] = [...CAUSES, 'incomplete'];
 
 export function checkBackup(facts: ClusterFacts): Findings {
   const scrapes = facts.members.flatMap(({ scrape }) => known(scrape) ?? []).filter(hasBackup);
@@ -127,7 +129,7 @@ function followerFindings(scrape: Scrape, leader: Scrape | undefined, keysDiffer
 function writerFindings(scrape: Scrape): Finding[] {
   const progress = progressFinding(scrape);
   const problems = selfCheckOf(scrape, 'backup');
-  const causes = (known(problems) ?? []).filter(({ name }) => DESTINATION_PROBLEMS.includes(name));
+  const causes = (known(problems) ?? []).filter(({ name }) => CAUSES.includes(name));
   const failures = causes.map((problem) => failure(problem.text, adviceFor(problem)));
   if (progress.status === 'failure') return [...failures, progress];
   const unverified = progress.status === 'ok' ? [] : [progress];

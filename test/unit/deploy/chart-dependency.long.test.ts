@@ -25,7 +25,11 @@ interface Resource {
     readonly selector?: object;
     readonly template?: Resource;
     readonly securityContext?: object;
-    readonly containers?: { args: string[]; volumeMounts: { name: string; mountPath: string }[] }[];
+    readonly containers?: {
+      args: string[];
+      env?: { name: string }[];
+      volumeMounts: { name: string; mountPath: string }[];
+    }[];
     readonly volumes?: { name: string }[];
   };
 }
@@ -96,9 +100,7 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
             delete metadata.labels?.['quorate/store'];
             const member = spec!.containers![0]!;
             member.args = member.args.filter((arg) => !arg.startsWith('--peer-cert-allowed-hostname='));
-            member.env &&= (member.env as { name: string }[]).filter(
-              ({ name }) => name !== 'ETCD_EPHEMERAL_STORAGE_BYTES',
-            );
+            member.env &&= member.env.filter(({ name }) => name !== 'ETCD_EPHEMERAL_STORAGE_BYTES');
           }
           return each.kind === 'StatefulSet'
             ? each
