@@ -62,7 +62,7 @@ describe.skipIf(lacks(ENGINE, ETCD))('the drop-in image', { timeout: 240_000 }, 
     await etcdctl(before, 'put', 'a', '1');
     await docker('stop', before);
 
-    expect(await docker('logs', await serve(volume, await image()))).toContain(`ETCD_DATA_DIR=${dataDir}`);
+    await expect(docker('run', '--rm', volume, await image())).rejects.toThrow(`to ${dataDir} to serve`);
     await expect(docker('run', '--rm', volume, '--env=ETCD_DISASTER_RECOVERY=yes', tag)).rejects.toThrow(
       'disasterRecovery',
     );

@@ -118,8 +118,10 @@ describe.skipIf(lacks(ENGINE))(
       stranger.close();
     });
 
-    test("quorate's commands need no flags in a member's container", async () => {
-      expect(await docker('exec', `${NAME}-etcd-1`, 'quorate', 'members')).toContain(`${NAME}-etcd-3`);
+    test("doctor needs no flags in a member's container", async () => {
+      // A finding about this machine's disk fails the command, but leaves the report.
+      const report = await docker('exec', `${NAME}-etcd-1`, 'quorate', 'doctor').catch(({ stdout }) => stdout);
+      expect(report).toContain(`${NAME}-etcd-3`);
     });
 
     test('a second kind-up, with one member stopped, keeps the existing cluster and its data', async () => {

@@ -17,7 +17,7 @@ describe.skipIf(lacks(ENGINE))('a pod without a volume', { timeout: 180_000 }, (
 
   beforeAll(async () => {
     tag = await image();
-    const makeOwn = "fs.chownSync('/backup', 65532, 65532)";
+    const makeOwn = "fs.mkdirSync('/backup/quorate'); fs.chownSync('/backup/quorate', 65532, 65532)";
     await docker('run', '--rm', '--user=0', `--volume=${backup}:/backup`, '--entrypoint=node', tag, '--eval', makeOwn);
   }, 600_000);
 
