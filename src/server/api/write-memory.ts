@@ -28,10 +28,14 @@ import { FairSemaphore } from '../callers/fair-semaphore.ts';
 import type { MemoryPool } from '../callers/memory-pool.ts';
 import { ResponsePermit } from '../callers/response-permit.ts';
 import type { Server } from '../core.ts';
+import { sleep } from '../sleep.ts';
 import { UNCOUNTED_BYTES_MAX } from './read-admission.ts';
 
 /** Each measurement pins a state of the database, and may sort keys. */
 const MEASUREMENTS_MAX = 4;
+/** A full or stalled disk never ends its flush, and the write may be the delete that frees it. */
+const FLUSH_WAIT_MS_MAX = 5000;
+const FLUSH_POLL_MS = 10;
 const UNMEASURED: Footprint = { responseBytes: 0, keptBytes: 0 };
 
 export type WriteMemoryDeps = Pick<Server, 'authenticator' | 'clock' | 'core' | 'jobs' | 'limits' | 'store'>;
@@ -111,9 +115,11 @@ export class WriteMemory {
     const permit = new ResponsePermit(this.#pool, limits);
     if (permit.isPlanned(keptValuesOf(write) * limits.requestBytesMax)) {
       const { responseBytes, keptBytes } = await this.#measure(caller, write, permit.bytesMax);
-      if (permit.isPlanned(keptBytes) && !permit.isTooLarge(responseBytes)) return responseBytes;
+      const fitsNow = permit.isPlanned(responseBytes) || !(this.#isFlushLarge || permit.isTooLarge(responseBytes));
+      if (permit.isPlanned(keptBytes) && fitsNow) return responseBytes;
     }
     await core.linearizable();
+    await this.#outwaitLargeFlush(caller);
     const { responseBytes, keptBytes } = await this.#measure(caller, write, permit.bytesMax);
     if (!permit.isPlanned(keptBytes)) {
       this.#record(caller, 'write', limits.writeBytesMax);
@@ -122,6 +128,19 @@ export class WriteMemory {
     if (!permit.isTooLarge(responseBytes)) return responseBytes;
     this.#record(caller, 'write', permit.bytesMax);
     throw refusal('its response', 'omit prev_kv, split the write');
+  }
+
+  /** Ordinary flushes stay below this size. */
+  get #isFlushLarge(): boolean {
+    const { store, limits } = this.#deps;
+    return store.buffer.flushingBytes > limits.writeBytesMax / 4;
+  }
+
+  /** The rows of an earlier large write and a huge response can fill the process together, which drops the response. */
+  async #outwaitLargeFlush(caller: Caller): Promise<void> {
+    const { clock } = this.#deps;
+    const endMs = clock.monotonicMs() + FLUSH_WAIT_MS_MAX;
+    while (this.#isFlushLarge && !caller.cancelled && clock.monotonicMs() < endMs) await sleep(clock, FLUSH_POLL_MS);
   }
 
   /** A refusal would reveal the size of keys that the caller may not read. Applying denies such a write. */

@@ -165,6 +165,32 @@ test('a write waits for the memory of its response before its proposal', async (
   expect(await outcome).toBe('ok');
 });
 
+test('a huge response waits for the flush of a large write, whose memory the pool does not count', async () => {
+  const member = new Member().fill(KEYS);
+  const { buffer } = member.store;
+  const batch = buffer.beginFlush()!;
+  member.pool.isProcessFull = () => buffer.flushing;
+  expect(await member.write(txn([{ requestRange: firstKeys(8) }]))).toBe('ok');
+  const outcome = member.begin(deletion(20));
+  await member.settle();
+  expect(member.onProposed).toHaveBeenCalledOnce();
+  await new Promise((resolve) => member.backend.commit(batch, resolve));
+  buffer.endFlush();
+  await member.settle();
+  expect(await outcome).toBe('ok');
+});
+
+test('a flush that does not end holds up a huge response for 5 s', async () => {
+  const member = new Member().fill(KEYS);
+  member.store.buffer.beginFlush();
+  const outcome = member.begin(deletion(20));
+  await member.settle();
+  expect(member.onProposed).not.toHaveBeenCalled();
+  member.clock.advance(5000);
+  await member.settle();
+  expect(await outcome).toBe('ok');
+});
+
 const READ_BACK = txn([], { failure: [{ requestRange: { key: keyAt(0) } }] });
 
 test.for(

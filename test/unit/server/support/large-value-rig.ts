@@ -37,7 +37,8 @@ export class LargeValueRig {
   readonly clock = new ManualClock();
   readonly pool: MemoryPool;
   readonly limits = { writeBytesMax: 5.1 * MIB, requestBytesMax: 1.5 * MIB };
-  readonly machines: StateMachines = readStateMachines(new WriteBuffer(new MemoryBackend()), OPTIONS);
+  readonly backend = new MemoryBackend();
+  readonly machines: StateMachines = readStateMachines(new WriteBuffer(this.backend), OPTIONS);
   readonly store = this.machines.store;
   readonly hub: WatchHub;
   readonly #applier: Applier;
