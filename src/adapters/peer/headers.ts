@@ -18,6 +18,8 @@ const CONDITIONS_HEADER = 'x-quorate-conditions';
 const LAST_INDEX_HEADER = 'x-quorate-last-index';
 /** The term, its leader in hexadecimal, and the last index in memory. */
 const LEADERSHIP_HEADER = 'x-quorate-leadership';
+/** Sent with lease renewals: the term whose leader the sender confirms itself. */
+const CONFIRMING_TERM_HEADER = 'x-quorate-confirming-term';
 
 /**
  * Whether the sender presented a trusted peer certificate. LMDB does not validate its file, so database images are
@@ -105,6 +107,16 @@ function parseLeadership(text: string): Leadership | undefined {
   const [, term, leader, appendedIndex] = /^(\d{1,15})\/([\da-f]{1,16})\/(\d{1,15})$/.exec(text) ?? [];
   if (leader === undefined) return undefined;
   return { term: Number(term), leader: BigInt(`0x${leader}`), appendedIndex: Number(appendedIndex) };
+}
+
+export function confirmingHeaders(term: number | undefined): OutgoingHttpHeaders {
+  return term === undefined ? {} : { [CONFIRMING_TERM_HEADER]: `${term}` };
+}
+
+/** undefined if the header is missing or malformed. */
+export function parseConfirmingTerm(headers: IncomingHttpHeaders): number | undefined {
+  const text = headerText(headers[CONFIRMING_TERM_HEADER]) ?? '';
+  return /^\d{1,15}$/.test(text) ? Number(text) : undefined;
 }
 
 export function headerText(value: string | string[] | undefined): string | undefined {

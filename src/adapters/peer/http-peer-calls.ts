@@ -27,7 +27,15 @@ import {
   SENDER_NOT_FOUND,
   TO_MISMATCH,
 } from './error-texts.ts';
-import { MIN_CLUSTER_VERSION, headerText, hexId, parseHexId, parseProgress, requestHeaders } from './headers.ts';
+import {
+  MIN_CLUSTER_VERSION,
+  confirmingHeaders,
+  headerText,
+  hexId,
+  parseHexId,
+  parseProgress,
+  requestHeaders,
+} from './headers.ts';
 import { BATCH_PATHS, decodeResults, encodeInt64s, type BatchResults, type LeaseTimes } from './lease-batch.ts';
 import { LeaseBatcher } from './lease-batcher.ts';
 import { parseHashKv, parseMembers, parseVersions } from './member-json.ts';
@@ -73,8 +81,8 @@ export class HttpPeerCalls implements PeerCalls {
   readonly #connections = new Connections(CONNECTIONS_PER_MEMBER_MAX);
   /** By the URLs of the member. No window is idle. */
   readonly #windows = new Map<string, CallWindow>();
-  /** For the member that was last sent a lease request, by path. */
-  #batchers = { urls: '', byPath: new Map<string, LeaseBatcher>() };
+  /** For the member that was last sent a lease request, by path and confirming term. */
+  #batchers = { urls: '', byKind: new Map<string, LeaseBatcher>() };
   /** Without it, a call whose connection close() has destroyed would be repeated on a new one. */
   readonly #closing = new AbortController();
   readonly #responseMs: number;
@@ -162,8 +170,9 @@ export class HttpPeerCalls implements PeerCalls {
     });
   }
 
-  async renewLease(urls: readonly string[], id: bigint): Promise<number> {
-    const batcher = this.#batcher(urls, BATCH_PATHS.renew, (ID) => this.#renewOne(urls, ID));
+  async renewLease(urls: readonly string[], id: bigint, confirmingTerm?: number): Promise<number> {
+    const sendOne = (ID: bigint): Promise<LeaseTimes> => this.#renewOne(urls, ID, confirmingTerm);
+    const batcher = this.#batcher(urls, BATCH_PATHS.renew, sendOne, confirmingTerm);
     return (await batcher.send(id)).TTL;
   }
 
@@ -174,27 +183,34 @@ export class HttpPeerCalls implements PeerCalls {
     return { header: undefined, ID: request.ID, TTL, grantedTTL, keys: [] };
   }
 
-  #batcher(urls: readonly string[], path: string, sendOne: (ID: bigint) => Promise<LeaseTimes>): LeaseBatcher {
+  #batcher(
+    urls: readonly string[],
+    path: string,
+    sendOne: (ID: bigint) => Promise<LeaseTimes>,
+    confirmingTerm?: number,
+  ): LeaseBatcher {
     const key = urls.join();
-    if (this.#batchers.urls !== key) this.#batchers = { urls: key, byPath: new Map() };
+    if (this.#batchers.urls !== key) this.#batchers = { urls: key, byKind: new Map() };
     const sendBatch = (ids: readonly bigint[]): Promise<BatchResults | undefined> =>
       this.#forward(urls, {
         method: 'POST',
         path,
+        headers: confirmingHeaders(confirmingTerm),
         body: encodeInt64s(ids),
         read: (response) => (response.status === 404 ? undefined : decodeResults(okBody(response), ids.length)),
       });
+    const kind = `${path} ${confirmingTerm}`;
     const batcher =
-      this.#batchers.byPath.get(path) ?? new LeaseBatcher({ clock: this.#options.clock, sendBatch, sendOne });
-    this.#batchers.byPath.set(path, batcher);
+      this.#batchers.byKind.get(kind) ?? new LeaseBatcher({ clock: this.#options.clock, sendBatch, sendOne });
+    this.#batchers.byKind.set(kind, batcher);
     return batcher;
   }
 
-  #renewOne(urls: readonly string[], id: bigint): Promise<LeaseTimes> {
+  #renewOne(urls: readonly string[], id: bigint, confirmingTerm: number | undefined): Promise<LeaseTimes> {
     return this.#forward(urls, {
       method: 'POST',
       path: '/leases',
-      headers: { 'Content-Type': 'application/protobuf' },
+      headers: { 'Content-Type': 'application/protobuf', ...confirmingHeaders(confirmingTerm) },
       body: encodeLeaseKeepAliveRequest({ ID: id }),
       read: (response) => {
         checkLease(response);

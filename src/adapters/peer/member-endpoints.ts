@@ -4,7 +4,7 @@ import { EtcdError, isEtcdError } from '#core/base/etcd-error.ts';
 import { decodeLeaseInternalRequest, encodeLeaseInternalResponse } from '#core/gen/leasepb.ts';
 import { decodeLeaseKeepAliveRequest, encodeLeaseKeepAliveResponse } from '#core/gen/rpc.ts';
 import { BodyReader } from './body-reader.ts';
-import { CLUSTER_ID_MISMATCH, headerText, hexId, isMember, progressHeaders } from './headers.ts';
+import { CLUSTER_ID_MISMATCH, headerText, hexId, isMember, parseConfirmingTerm, progressHeaders } from './headers.ts';
 import { HttpFailure, respond, respondJson, hasMethod } from './http-response.ts';
 import { BATCH_PATHS, decodeInt64s, encodeResults, serveBatch, type LeaseTimes } from './lease-batch.ts';
 import { hashKvJson, membersJson, parseRevision, versionsJson } from './member-json.ts';
@@ -99,7 +99,7 @@ export class MemberEndpoints {
     if (request.method !== 'POST') throw new HttpFailure(405, 'Method Not Allowed');
     const lease = parsed(await this.#body(request), decodeLeaseKeepAliveRequest);
     const { handler } = this.#context;
-    const renewed = await this.#lease(() => handler.renewLease(lease));
+    const renewed = await this.#lease(() => handler.renewLease(lease, parseConfirmingTerm(request.headers)));
     response.setHeader('Content-Type', 'application/protobuf');
     respond(response, 200, encodeLeaseKeepAliveResponse(renewed));
   }
@@ -118,10 +118,11 @@ export class MemberEndpoints {
     if (request.method !== 'POST') throw new HttpFailure(405, 'Method Not Allowed');
     const ids = parsed(await this.#body(request), decodeInt64s);
     const { handler, clock } = this.#context;
+    const confirmingTerm = parseConfirmingTerm(request.headers);
     const serve = async (ID: bigint): Promise<LeaseTimes | undefined> => {
       try {
         if (path === BATCH_PATHS.timeToLive) return await handler.leaseTimeToLive({ ID, keys: false });
-        const { TTL } = await handler.renewLease({ ID });
+        const { TTL } = await handler.renewLease({ ID }, confirmingTerm);
         return { TTL, grantedTTL: TTL };
       } catch (error) {
         if (isEtcdError(error, 'LeaseNotFound')) return undefined;

@@ -20,6 +20,7 @@ import { TTL_SECONDS_MAX } from '#core/lease/lessor.ts';
 import type { Caller } from '../callers/caller.ts';
 import { LimitError } from '../callers/refusals.ts';
 import type { Server, ServerCore } from '../core.ts';
+import { ForwardedRenewal } from './forwarded-renewal.ts';
 import { RenewalSlots, RenewalStream, type RenewalSink } from './renewal-stream.ts';
 
 /** Between two attempts to reach the leader. */
@@ -88,7 +89,7 @@ export class LeaseApi {
 
   /**
    * Renews a lease. TTL 0 in the response means that the lease is gone; for an expired lease, the response waits for
-   * its revocation. Unless it is the sole voter, the leader first confirms its leadership, because a successor would
+   * its revocation. Unless there is a sole voter, a quorum must confirm the leader, because a successor would
    * not know of the renewal. Needs WRITE on the attached keys. Rejects with Timeout.
    */
   keepAlive(caller: Caller, ID: bigint): LeaseKeepAliveResponseInit | Promise<LeaseKeepAliveResponseInit> {
@@ -143,12 +144,13 @@ export class LeaseApi {
 
   /**
    * Renews a lease on the leader, also for other members. Rejects with LeaseNotFound, or another error if this member
-   * is not the leader.
+   * is not the leader. With `confirmingTerm`, the sender confirms the leader of that term itself (ForwardedRenewal).
    */
-  async renewAsLeader(ID: bigint): Promise<number> {
-    const { lessor, clock, limits } = this.#deps;
+  async renewAsLeader(ID: bigint, confirmingTerm?: number): Promise<number> {
+    const { lessor, clock, limits, node } = this.#deps;
     // Renewing a known lease does not wait for the apply backlog, so that large writes cannot make it expire.
-    await (limits.hasFastKeepAlive && lessor.has(ID) ? this.#core.confirmLeader() : this.#catchUp());
+    if (!limits.hasFastKeepAlive || !lessor.has(ID)) await this.#catchUp();
+    else if (confirmingTerm !== node.term) await this.#core.confirmLeader();
     for (;;) {
       const renewal = lessor.renew(ID, clock.monotonicMs());
       switch (renewal.status) {
@@ -202,10 +204,11 @@ export class LeaseApi {
   async #keepAliveLater(ID: bigint): Promise<LeaseKeepAliveResponseInit> {
     const { store } = this.#deps;
     const header = this.#core.header(store.currentRev);
+    const forwarded = new ForwardedRenewal(this.#deps, ID);
     try {
       const TTL = await this.#atLeader(
         () => this.renewAsLeader(ID),
-        (urls) => this.#deps.calls.renewLease(urls, ID),
+        (urls) => forwarded.send(urls),
       );
       return { header, ID, TTL };
     } catch (error) {

@@ -255,8 +255,8 @@ export class PeerService implements PeerHandler {
     return { header: core.header(currentRev), hash, compactRevision, hashRevision };
   }
 
-  async renewLease({ ID }: LeaseKeepAliveRequest): Promise<LeaseKeepAliveResponse> {
-    const ttl = await this.#deps.leases.renewAsLeader(ID);
+  async renewLease({ ID }: LeaseKeepAliveRequest, confirmingTerm?: number): Promise<LeaseKeepAliveResponse> {
+    const ttl = await this.#deps.leases.renewAsLeader(ID, confirmingTerm);
     const { core, store } = this.#deps.server;
     const header = core.header(store.currentRev);
     return { header, ID, TTL: ttl };

@@ -129,8 +129,8 @@ export interface PeerHandler {
   promoteMember(id: bigint, authorization: string | undefined): Promise<readonly Member[]>;
   /** Revision 0: the current one. */
   hashKv(revision: number): Promise<HashKVResponse>;
-  /** As leader. */
-  renewLease(request: LeaseKeepAliveRequest): Promise<LeaseKeepAliveResponse>;
+  /** As leader. For `confirmingTerm`, see PeerCalls.renewLease(). */
+  renewLease(request: LeaseKeepAliveRequest, confirmingTerm?: number): Promise<LeaseKeepAliveResponse>;
   /** As leader. */
   leaseTimeToLive(request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponse>;
   isDowngradeEnabled(): Promise<boolean>;
@@ -149,8 +149,11 @@ export interface PeerCalls {
   hashKv(urls: readonly string[], revision: number): Promise<HashKVResponse>;
   /** Rejects with MemberNotFound, MemberNotLearner, LearnerNotReady or Timeout. */
   promoteMember(urls: readonly string[], id: bigint, authorization?: string): Promise<readonly Member[]>;
-  /** Rejects with LeaseNotFound or Timeout. Returns the TTL in seconds. */
-  renewLease(urls: readonly string[], id: bigint): Promise<number>;
+  /**
+   * Rejects with LeaseNotFound or Timeout. Returns the TTL in seconds. With `confirmingTerm`, the caller confirms the
+   * leader of that term itself, and that leader need not. etcd and releases up to 0.7.0 ignore it.
+   */
+  renewLease(urls: readonly string[], id: bigint, confirmingTerm?: number): Promise<number>;
   /** Rejects with LeaseNotFound or Timeout. */
   leaseTimeToLive(urls: readonly string[], request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponse>;
   isDowngradeEnabled(urls: readonly string[]): Promise<boolean>;

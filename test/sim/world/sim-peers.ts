@@ -107,7 +107,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
       versions: (urls) => first(urls, async (handler) => handler.versions()),
       hashKv: (urls, revision) => ofData(urls, (handler) => handler.hashKv(revision)),
       promoteMember: (urls, id) => ofData(urls, (handler) => handler.promoteMember(id, undefined)),
-      renewLease: (urls, id) => ofData(urls, async (handler) => (await handler.renewLease({ ID: id })).TTL),
+      renewLease: (urls, ID, term) => ofData(urls, async (handler) => (await handler.renewLease({ ID }, term)).TTL),
       leaseTimeToLive: (urls, request) => ofData(urls, (handler) => handler.leaseTimeToLive(request)),
       isDowngradeEnabled: (urls) => first(urls, (handler) => handler.isDowngradeEnabled()),
       close: () => {},

@@ -15,10 +15,12 @@ const EXPIRED = -2n;
 class Leader extends RecordingHandler {
   isLeader = true;
   renewals = 0;
+  readonly confirmingTerms = new Map<bigint, number | undefined>();
   readonly revocation = Promise.withResolvers<void>();
 
-  override async renewLease({ ID }: { ID: bigint }) {
+  override async renewLease({ ID }: { ID: bigint }, confirmingTerm?: number) {
     this.renewals++;
+    this.confirmingTerms.set(ID, confirmingTerm);
     if (!this.isLeader) throw etcdError('LeaderChanged');
     if (ID === EXPIRED) await this.revocation.promise;
     if (ID < 0n) throw etcdError('LeaseNotFound');
@@ -83,6 +85,19 @@ test('a former leader fails the entire batch, and its renewals are not retried i
   const results = await Promise.allSettled([1n, 2n, 3n].map(renew));
   expect(results.map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
   expect(leader.renewals).toBe(3);
+});
+
+test('each renewal arrives with its own confirming term, alone or in a batch', async () => {
+  const { leader, calls, url } = await connect();
+  const terms = new Map([
+    [1n, 7],
+    [2n, 7],
+    [3n, undefined],
+    [4n, undefined],
+    [5n, 8],
+  ]);
+  await Promise.all([...terms].map(([ID, term]) => calls.renewLease([url], ID, term)));
+  expect(leader.confirmingTerms).toEqual(terms);
 });
 
 test('a truncated batch gets status 400', async () => {

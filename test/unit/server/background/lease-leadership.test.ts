@@ -1,5 +1,6 @@
 /** A lease never expires early across leader changes, even if a deposed leader does not know that it was replaced. */
 import { describe, expect, test } from 'vitest';
+import { etcdError } from '#core/base/etcd-error.ts';
 import { SELF } from '#server/callers/caller.ts';
 import { LeaseExpirer } from '#server/background/lease-expirer.ts';
 import { ClusterRig, ELECTION_MS } from '../support/node-rig.ts';
@@ -64,6 +65,89 @@ describe('a leader that was paused while another was elected', () => {
     cluster.member(1).node.stop();
     await cluster.advance(200);
     await expect(renewal).rejects.toThrow('etcdserver: server stopped');
+  });
+});
+
+describe('a renewal at a follower', () => {
+  /** Lets member 3 call its peers, also those that Raft's messages do not reach. Returns whom it asked to renew. */
+  function connectCalls(cluster: ClusterRig): number[] {
+    const asked: number[] = [];
+    const { calls } = cluster.member(3);
+    calls.renewLease = ([url], ID, term) => {
+      asked.push(Number(url));
+      return cluster.member(Number(url)).leases.renewAsLeader(ID, term);
+    };
+    calls.leaseTimeToLive = async ([url], request) => {
+      const found = await cluster.member(Number(url)).leases.timeToLiveAsLeader(request);
+      if (found === undefined) throw etcdError('LeaseNotFound');
+      return { header: undefined, ID: request.ID, ...found };
+    };
+    return asked;
+  }
+
+  function keepAlive(cluster: ClusterRig): { TTL?: number | undefined } {
+    const response = {};
+    void Promise.resolve(cluster.member(3).leases.keepAlive(SELF, LEASE)).then((got) => Object.assign(response, got));
+    return response;
+  }
+
+  test('is renewed by the leader at once, but only in the term that the follower confirms', async () => {
+    const cluster = await withLease();
+    const { leases, lessor, node } = cluster.member(1);
+    expect(await leases.renewAsLeader(LEASE, node.term)).toBe(TTL_SECONDS);
+    const ofAnotherTerm = leases.renewAsLeader(LEASE, node.term + 1);
+    expect([node.pendingReads, lessor.totals.renewed]).toEqual([1, 1]);
+    await cluster.advance(50);
+    expect(await ofAnotherTerm).toBe(TTL_SECONDS);
+  });
+
+  test('is not acknowledged on the word of a deposed leader, and is repeated at its successor', async () => {
+    const cluster = await withLease();
+    const asked = connectCalls(cluster);
+    cluster.cutOff.add(1n);
+    const response = keepAlive(cluster);
+    await cluster.advance(ELECTION_MS / 2);
+    expect([cluster.member(1).lessor.totals.renewed, response.TTL]).toEqual([1, undefined]);
+    cluster.member(3).raft.forgetLeader();
+    await cluster.elect(2);
+    expect([asked, response.TTL]).toEqual([[1, 2], TTL_SECONDS]);
+  });
+
+  test('reports a lease as gone whose revocation the follower has applied before the leader', async () => {
+    const cluster = await withLease();
+    connectCalls(cluster);
+    const leader = cluster.member(1);
+    leader.isBlocked = true;
+    const revoked = cluster.member(3).leases.revoke(SELF, { ID: LEASE });
+    await cluster.advance(100);
+    await revoked;
+    const response = keepAlive(cluster);
+    await cluster.advance(100);
+    leader.isBlocked = false;
+    leader.applyLoop.resume();
+    await cluster.advance(100);
+    expect(response.TTL).toBe(0);
+  });
+
+  test('does not wait for a follower that has yet to apply the grant', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    connectCalls(cluster);
+    cluster.member(3).isBlocked = true;
+    void cluster.member(1).leases.grant(SELF, { ID: LEASE, TTL: TTL_SECONDS });
+    await cluster.advance(100);
+    const response = keepAlive(cluster);
+    await cluster.advance(100);
+    expect(response.TTL).toBe(TTL_SECONDS);
+  });
+
+  test('waits for one confirmation, however often it is retried', async () => {
+    const cluster = await withLease();
+    cluster.member(3).calls.renewLease = () => Promise.reject(new Error('connection refused'));
+    cluster.cutOff.add(1n);
+    keepAlive(cluster);
+    await cluster.advance(ELECTION_MS / 2);
+    expect(cluster.member(3).node.pendingReads).toBe(1);
   });
 });
 

@@ -14,6 +14,7 @@ import { ApplyLoop } from '#server/state/apply-loop.ts';
 import { ServerCore, type CoreDeps, type Server } from '#server/core.ts';
 import type { DurableLog, LogDone } from '#server/raft/durable-log.ts';
 import { LeaseApi } from '#server/api/lease-api.ts';
+import type { PeerCalls } from '#server/peers/peer-transport.ts';
 import { Proposals } from '#server/raft/proposals.ts';
 import { RaftNode } from '#server/raft/raft-node.ts';
 import { RequestIds } from '#server/raft/request-ids.ts';
@@ -114,6 +115,8 @@ export class NodeRig {
   readonly applied: Command[] = [];
   /** Since when each peer has been connected, as the transport reports it. */
   readonly activeSince = new Map<bigint, number>();
+  /** The calls to peers, which a test supplies. */
+  readonly calls: Partial<PeerCalls> = {};
   outbox: Message[] = [];
 
   constructor(id: bigint, voters: readonly bigint[], preVote = true, logBytesMax = Infinity) {
@@ -191,6 +194,7 @@ export class NodeRig {
       alarms: { isActive: () => false, list: () => [] },
       cluster: clusterOf(voters),
       transport: { activeSince: (other: bigint) => this.activeSince.get(other) },
+      calls: this.calls,
       node: this.node,
       applyLoop: this.applyLoop,
       proposals: this.proposals,
@@ -243,7 +247,7 @@ export class NodeRig {
 }
 
 function clusterOf(voters: readonly bigint[]): Pick<Cluster, 'member' | 'members' | 'voters' | 'version'> {
-  const members = voters.map((id) => ({ id, name: `m${id}`, peerURLs: [], clientURLs: [], isLearner: false }));
+  const members = voters.map((id) => ({ id, name: `m${id}`, peerURLs: [`${id}`], clientURLs: [], isLearner: false }));
   return {
     member: (id) => members.find((member) => member.id === id),
     members: () => members,
