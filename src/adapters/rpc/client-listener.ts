@@ -10,8 +10,9 @@ import { remoteOf } from '#core/base/ip-address.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { MemoryPool } from '#server/callers/memory-pool.ts';
 import { Refusals } from '#server/callers/refusals.ts';
-import { LISTEN_BACKLOG, tuneSocket } from '#server/socket-options.ts';
+import { tuneSocket } from '#server/socket-options.ts';
 import type { ConnectionSink, ListenerTls } from './connection.ts';
+import { type ListenAddress, openListeningSockets } from './listening-sockets.ts';
 
 /** Start of the HTTP/2 connection preface. No HTTP/1.1 method begins like this. */
 const HTTP2_PREFACE = Buffer.from('PRI ');
@@ -20,6 +21,8 @@ const TLS_HANDSHAKE = 0x16;
 const FIRST_BYTES_TIMEOUT_MS = 300_000;
 /** The file descriptors that connections may use. The rest are for the WAL and the database. */
 const DESCRIPTORS_MAX = Math.max(64, openFilesMax() - 512);
+/** The connections that a listener accepts per event-loop iteration. Each listening socket takes a descriptor. */
+const LISTENING_SOCKETS = Math.min(32, Math.ceil(DESCRIPTORS_MAX / 128));
 /** Each listener may have this many connections regardless of the limit, so clients cannot lock out health probes. */
 const OWN_CONNECTIONS_MIN = 64;
 /** The memory of a connection that writes small chunks. Over TLS, Node also keeps a buffer for each direction. */
@@ -27,9 +30,6 @@ const CONNECTION_BYTES = 24 * 1024;
 const TLS_BUFFER_BYTES = 36 * 1024;
 /** The open connections of all listeners, which share the process's file descriptors. */
 const open = new Set<Socket>();
-
-/** Without a host, the listener binds all addresses. */
-export type ListenAddress = { readonly host?: string | undefined; readonly port: number } | { readonly path: string };
 
 export interface ClientListenerOptions {
   readonly address: ListenAddress;
@@ -52,7 +52,9 @@ export interface ClientListenerOptions {
 
 export class ClientListener {
   readonly #options: ClientListenerOptions;
+  /** Does not listen itself. It receives the connections of all listening sockets. */
   readonly #server: net.Server;
+  #listening: readonly net.Server[] = [];
   /** Connections whose protocol is not known yet. */
   readonly #undecided = new Set<Socket>();
   /** Number of connections in `open` that this listener accepted. */
@@ -66,10 +68,6 @@ export class ClientListener {
     const { tls, alsoPlaintext = false } = options;
     const secure = tls === undefined ? undefined : this.#tlsServer(tls);
     this.#server = secure === undefined || alsoPlaintext ? this.#plainServer(secure) : secure;
-    this.#server.prependListener('connection', (socket: Socket) => {
-      tuneSocket(socket);
-      this.#count(socket);
-    });
   }
 
   /** Rejects with the system error (such as EADDRINUSE) if the address cannot be bound. */
@@ -81,14 +79,14 @@ export class ClientListener {
 
   /** The TCP port, or 0 for a unix socket. */
   get port(): number {
-    const address = this.#server.address();
+    const address = this.#listening[0]?.address() ?? null;
     return address === null || typeof address === 'string' ? 0 : (address satisfies AddressInfo).port;
   }
 
   /** Stops accepting. Connections already passed to a sink stay open; the sink closes them. */
   close(): void {
     this.#isClosed = true;
-    this.#server.close();
+    for (const server of this.#listening) server.close();
     for (const socket of this.#undecided) socket.destroy();
   }
 
@@ -110,19 +108,17 @@ export class ClientListener {
     });
   }
 
-  #listen(): Promise<void> {
-    const { address, reusePort = false } = this.#options;
+  async #listen(): Promise<void> {
+    const { address, reusePort = false, logger } = this.#options;
     if ('path' in address) removeStaleSocket(address.path);
-    return new Promise((resolve, reject) => {
-      this.#server.once('error', reject);
-      this.#server.listen({ ...address, backlog: LISTEN_BACKLOG, reusePort }, () => {
-        this.#server.off('error', reject);
-        this.#server.on('error', (error) =>
-          this.#options.logger.warn('client listener failed', { error: error.message }),
-        );
-        resolve();
-      });
-    });
+    const onConnection = (socket: Socket): void => {
+      tuneSocket(socket);
+      this.#count(socket);
+      this.#server.emit('connection', socket);
+    };
+    this.#listening = await openListeningSockets({ address, count: LISTENING_SOCKETS, reusePort, onConnection });
+    for (const server of this.#listening)
+      server.on('error', (error) => logger.warn('client listener failed', { error: error.message }));
   }
 
   /** Tracks a new connection. At the limit, closes the oldest connection of unknown protocol, or else the new one. */

@@ -7,7 +7,8 @@ import type { Socket } from 'node:net';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { placeOf, type UrlAddress } from '#adapters/config/url-address.ts';
 import type { Logger } from '#core/ports/logger.ts';
-import { ClientListener, type ClientListenerOptions, type ListenAddress } from '#adapters/rpc/client-listener.ts';
+import { ClientListener, type ClientListenerOptions } from '#adapters/rpc/client-listener.ts';
+import type { ListenAddress } from '#adapters/rpc/listening-sockets.ts';
 import { listenHost } from '#server/listen-host.ts';
 import type { ConnectionSink, ListenerTls } from '#adapters/rpc/connection.ts';
 

@@ -10,7 +10,7 @@ import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { ClientListener } from '#adapters/rpc/client-listener.ts';
-import type { ListenAddress } from '#adapters/rpc/client-listener.ts';
+import type { ListenAddress } from '#adapters/rpc/listening-sockets.ts';
 import { Dispatcher } from '#adapters/rpc/dispatcher.ts';
 import { ServiceRegistry } from '#adapters/rpc/service-registry.ts';
 import type { RpcContext, StreamCall } from '#adapters/rpc/transport.ts';

@@ -17,7 +17,7 @@ const RUN_MS = 20_000;
 /** Time budget for starting handshakes in each event-loop iteration. */
 const SLICE_MS = 2;
 /**
- * Node accepts one connection per iteration. While connections arrive, handshakes skip up to this many iterations, so
+ * A listener accepts few connections per iteration. While connections arrive, handshakes skip up to this many iterations, so
  * that a burst waits here, where addresses are served round-robin, and not in the kernel's FIFO backlog.
  */
 const SKIPPED_ITERATIONS_MAX = 16;
