@@ -4,19 +4,23 @@
  * Node accepts one connection per socket and event-loop iteration. With a single socket, a busy member would accept only
  * some dozens per second. Linux distributes the connections among sockets that set SO_REUSEPORT.
  *
- * That option would also let a second member bind the port unnoticed. So an ordinary socket first proves that the port is
- * free. A lock covers the time between closing that socket and binding the others.
+ * That option would also let a second member bind the port unnoticed. So an ordinary bind first proves that the port is
+ * free, and a lock covers the time until the first socket listens. In any doubt, one ordinary socket listens, or fails.
  */
 import { once } from 'node:events';
 import net, { type AddressInfo, type ListenOptions, type Server, type Socket } from 'node:net';
 import { LISTEN_BACKLOG } from '#server/socket-options.ts';
 
 /** Without a host, the listener binds all addresses. */
-export type ListenAddress = { readonly host?: string | undefined; readonly port: number } | { readonly path: string };
+interface TcpAddress {
+  readonly host?: string | undefined;
+  readonly port: number;
+}
+export type ListenAddress = TcpAddress | { readonly path: string };
 
 export interface ListeningOptions {
   readonly address: ListenAddress;
-  /** A unix socket, and any address outside Linux, gets one. */
+  /** A unix socket gets only one, as does any address outside Linux or before Node 26.4. */
   readonly count: number;
   /** Whether other processes may listen on the address too. */
   readonly reusePort: boolean;
@@ -27,24 +31,40 @@ export interface ListeningOptions {
 export async function openListeningSockets(options: ListeningOptions): Promise<readonly Server[]> {
   const { address, count, reusePort, onConnection } = options;
   const open = (where: ListenOptions): Promise<Server> => listen({ ...where, backlog: LISTEN_BACKLOG }, onConnection);
-  const first = await open({ ...address, reusePort });
-  if ('path' in address || count === 1 || process.platform !== 'linux') return [first];
+  if ('path' in address || process.platform !== 'linux' || !('BoundSocket' in net))
+    return [await open({ ...address, reusePort })];
+  const openShared = (): Promise<Server> => open({ ...address, reusePort: true });
+  // For port 0, the kernel chooses one that is free.
+  const first = await (reusePort || address.port === 0 ? openShared() : ifFree(address, openShared)).catch(() => {});
+  if (first === undefined) return [await open({ ...address, reusePort })];
   const { address: host, port } = first.address() as AddressInfo;
+  const others = await Promise.allSettled(
+    Array.from({ length: count - 1 }, () => open({ host, port, reusePort: true })),
+  );
+  return [first, ...others.flatMap((other) => (other.status === 'fulfilled' ? other.value : []))];
+}
+
+/** Rejects if a socket listens on the address, or if another member is about to. */
+async function ifFree({ host, port }: TcpAddress, open: () => Promise<Server>): Promise<Server> {
   // The name is in the abstract namespace, so it belongs to the same network as the port, and ends with the process.
-  const lockName = { path: `\0quorate-listen-${host}-${port}`, exclusive: true };
-  const lock = await listen(lockName, (socket) => socket.destroy()).catch(() => undefined);
-  // The lock's holder now fails to bind, because the first socket stays open.
-  if (lock === undefined) return [first];
-  const servers = reusePort ? [first] : [];
+  const name = { path: `\0quorate-listen-${host ?? ''}-${port}`, exclusive: true };
+  const lock = await listen(name, (socket) => socket.destroy());
   try {
-    if (!reusePort) first.close();
-    while (servers.length < count) servers.push(await open({ host, port, reusePort: true }));
-    return servers;
-  } catch {
-    // The kernel lacks the option, or descriptors are short. If another process has taken the port, this fails too.
-    return servers.length > 0 ? servers : [await open({ host, port })];
+    proveFree(host, port);
+    return await open();
   } finally {
     lock.close();
+  }
+}
+
+/** Binds without listening, because closing a listening socket would reset the connections that have reached it. */
+function proveFree(host: string | undefined, port: number): void {
+  try {
+    new net.BoundSocket({ host: host ?? '::', port }).close();
+  } catch (error) {
+    const lacksIpv6 = host === undefined && (error as NodeJS.ErrnoException).code === 'EAFNOSUPPORT';
+    if (!lacksIpv6) throw error;
+    proveFree('0.0.0.0', port);
   }
 }
 

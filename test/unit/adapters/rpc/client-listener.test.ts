@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { createServer } from 'node:net';
+import { createServer, Server } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { silentLogger } from '#core/ports/logger.ts';
 import { ClientListener } from '#adapters/rpc/client-listener.ts';
 import type { ConnectionSink } from '#adapters/rpc/connection.ts';
@@ -50,11 +50,30 @@ test('a port is in use until its listener closes, for another listener and for a
 
 test.skipIf(lacks(LINUX))('of two members that both found a port free, only one listens on it', async () => {
   const port = await freePort();
-  // The other member has closed the socket that proved the port free, and has not opened its shared ones yet.
+  // The other member has proved the port free, and has not opened its shared sockets yet.
   const lock = createServer().listen(`\0quorate-listen-${HOST}-${port}`);
   onTestFinished(() => void lock.close());
   await open(port, false);
   await expect(open(port, true)).rejects.toThrow('EADDRINUSE');
+});
+
+test('no socket stops listening during the start, which would reset the first clients', async () => {
+  const port = await freePort();
+  const listen = vi.spyOn(Server.prototype, 'listen');
+  onTestFinished(() => listen.mockRestore());
+  await open(port, false);
+  const onPort = listen.mock.contexts.filter((_, call) => 'port' in Object(listen.mock.calls[call]?.[0]));
+  expect(new Set(onPort.map((server) => (server as Server).listening))).toEqual(new Set([true]));
+});
+
+test('a listener on all addresses finds a port in use on one of them, and the reverse', async () => {
+  const port = await freePort();
+  const options = { address: { port }, http1: undefined, http2: undefined, logger: silentLogger };
+  const onAll = await ClientListener.open(options);
+  await expect(open(port, false)).rejects.toThrow('EADDRINUSE');
+  onAll.close();
+  await open(port, false);
+  await expect(ClientListener.open(options)).rejects.toThrow('EADDRINUSE');
 });
 
 test.skipIf(lacks(LINUX))('a listener accepts many waiting connections per event-loop iteration', async () => {
