@@ -66,6 +66,11 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'Only in quorate, which reports what requests wait for.',
   },
   {
+    names: ['quorate_follower_commits_*'],
+    kind: 'additional',
+    reason: 'Only in quorate, whose distant followers commit by themselves.',
+  },
+  {
     names: ['quorate_wal_deleted'],
     kind: 'additional',
     reason: 'Only in quorate, which detects a deleted WAL.',

@@ -6,6 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '#core/base/random.ts';
+import { sample } from '../support/metrics.ts';
 import { until } from '../support/until.ts';
 import type { FaultType, Round } from './campaign.ts';
 import { checkResponses } from './checks/responses.ts';
@@ -81,8 +82,9 @@ export class ClusterFaults implements FaultType {
     const history = new History(() => (valueBytesMax === undefined ? '' : paddingSuffix(sizes, valueBytesMax)));
     let ledger: Ledger | undefined;
     try {
-      ledger = await play(plan, this.#options, history, round);
-      const checked = check(history, ledger);
+      const played = await play(plan, this.#options, history, round);
+      ({ ledger } = played);
+      const checked = { ...check(history, ledger), announcements: played.announcements };
       const { ok, refused, unknown } = outcomes(history);
       this.reports.push({ ok, checked });
       const names = plan.steps.map(({ fault, alongside }) =>
@@ -102,7 +104,7 @@ async function play(
   options: ClusterFaultOptions,
   history: History,
   { directory, random, note }: Round,
-): Promise<Ledger> {
+): Promise<{ ledger: Ledger; announcements: number }> {
   const network = options.network === 'proxy' ? new ProxyNetwork(random, options.roundTripMs) : new NamespaceNetwork();
   const smallVolume = plan.steps.some(({ fault }) => fault === 'disk-full');
   const cluster = await new FaultCluster({ ...options, network, directory, smallVolume }).start();
@@ -130,12 +132,19 @@ async function play(
     await traffic.stop();
     const ledger = await agreedLedger(cluster, history, traffic.chronicle());
     note('all members have the same data');
-    return ledger;
+    return { ledger, announcements: await announcementsOf(cluster) };
   } finally {
     await traffic.stop();
     traffic.close();
     await cluster.stop();
   }
+}
+
+/** Shows whether followers have committed by themselves. The counts of the processes that were killed are missing. */
+async function announcementsOf({ members }: FaultCluster): Promise<number> {
+  const name = 'quorate_follower_commits_announcements_total';
+  const counts = await Promise.all(members.map(({ server }) => sample(server.endpoint, name)));
+  return counts.reduce((sum, count) => sum + count, 0);
 }
 
 async function injectFaults(step: Step, cluster: FaultCluster, note: (what: string) => void): Promise<void> {

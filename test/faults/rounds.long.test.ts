@@ -50,6 +50,12 @@ describe('a three-member cluster stays linearizable and recovers', { timeout: 24
     expectWork(await run(1, ['readd-member'], { peerTls: true }));
   });
 
+  test('after leadership transfers among distant members, whose followers commit', async () => {
+    const report = await run(4, ['hand-over'], { roundTripMs: 100 });
+    expectWork(report);
+    expect(report.checked['announcements']).toBeGreaterThan(0);
+  });
+
   test.skipIf(lacks(namespacesMissing))('after a partition made with network namespaces', async () => {
     expectWork(await run(3, ['isolate'], { network: 'namespaces' }));
   });

@@ -231,4 +231,49 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     { 'joiner-and-a-slow-leader': 'incomplete leader' },
     check('if (progress?.leadership?.leader !== id)', 'if (true)'),
   ),
+  bug(
+    'reads-below-an-announcement',
+    { 'announced-reads': 'stale read', 'announced-among-two': 'stale read' },
+    core(
+      'reads',
+      'PendingRead = { from, context, index: commitBound(state) }',
+      'PendingRead = { from, context, index: state.log.committed }',
+    ),
+  ),
+  // Either rule alone protects the early reads.
+  bug(
+    'early-reads-below-an-early-announcement',
+    { 'announced-early-reads': 'stale read' },
+    core('announcements', ' || !state.committedInTerm', ''),
+    core(
+      'reads',
+      'confirm(state, { from, context, index: commitBound(state) })',
+      'confirm(state, { from, context, index: state.log.committed })',
+    ),
+  ),
+  bug(
+    'announces-beyond-a-change',
+    { 'announced-to-a-removed-voter': 'incomplete leader' },
+    core('announcements', 'if (state.pendingConfIndex > log.applied) return false;', ''),
+  ),
+  bug(
+    'commits-while-rejoining',
+    { 'announced-by-a-deposed-leader': 'different entries' },
+    core('announcements', 'if (state.isPassive) return;', ''),
+  ),
+  bug(
+    'announces-to-a-learner',
+    { 'announced-changes': 'incomplete leader' },
+    core('announcements', ' || !tracker.isQuorum(state.id, id)', ''),
+  ),
+  bug(
+    'commits-before-its-own-sync',
+    { 'announced-slow-disks': 'incomplete leader' },
+    core('announcements', 'state.announced, state.log.durable', 'state.announced, state.log.lastIndex'),
+  ),
+  bug(
+    'keeps-an-announcement-of-an-earlier-term',
+    { 'announced-terms': 'incomplete leader' },
+    core('raft-state', 'this.announced = 0;', ''),
+  ),
 ];

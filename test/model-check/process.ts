@@ -179,6 +179,8 @@ export class Process {
       const kept = disk.entries.filter(({ index }) => index < (entries[0]?.index ?? Infinity));
       this.#host.disk = { ...disk, hardState, entries: [...kept, ...entries] };
       this.raft.appended(sequence);
+      // A joiner may not have published its client URLs, for which the server waits.
+      if (this.#host.scope.announces === true && this.#host.id <= this.#host.scope.voters) this.raft.announce();
     }
     this.#send(messagesAfterAppend);
   }

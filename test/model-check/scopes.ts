@@ -12,6 +12,8 @@ export interface Scope {
   readonly isProduction?: boolean;
   /** An append carries one entry. Default: all that are due. */
   readonly splitsAppends?: boolean;
+  /** A leader announces each sync, so that followers commit. Default: never. */
+  readonly announces?: boolean;
   /** The actions before the search. `settle` delivers all messages. */
   readonly prefix?: string;
   /** How often the actions may occur in a run. A key is a regular expression for the first words of their names. */
@@ -378,6 +380,90 @@ const OTHER_DEPARTURES: readonly Scope[] = [
   },
 ];
 
+/** `deliver` lets a follower commit while the leader has not heard of it. */
+const FOLLOWER_COMMITS: readonly Scope[] = [
+  {
+    name: 'announced-reads',
+    voters: 3,
+    prefix: LED,
+    budgets: { exchange: ANY, 'deliver|drop': 3, propose: 1, read: 1, timeout: 1 },
+  },
+  {
+    name: 'announced-early-reads',
+    voters: 3,
+    splitsAppends: true,
+    // Member 1 leads again, and member 2 will first acknowledge an entry of the earlier term.
+    prefix: `${LED}; propose 1; exchange 1 3; cut 1 2; step-down 1; timeout 1; cut 1 2; deliver 1 3; deliver 3 1; cut 1 3`,
+    budgets: { 'deliver (1 2|2 1)': ANY, 'exchange 1 3': ANY, propose: 1, 'read 1': 1 },
+  },
+  {
+    name: 'announced-slow-disks',
+    voters: 3,
+    prefix: LED,
+    budgets: {
+      exchange: ANY,
+      sync: ANY,
+      'stall [12]': 1,
+      'crash [12]': 1,
+      propose: 1,
+      'timeout 3': 1,
+      'deliver 1 2': 2,
+    },
+  },
+  {
+    name: 'announced-terms',
+    voters: 3,
+    // Member 2 has an announcement, and lacks its entry.
+    prefix: `${LED}; propose 1; drop 1 2; deliver 1 2; cut 1 3; timeout 3; stall 3`,
+    budgets: { exchange: ANY, sync: ANY, deliver: 1, 'crash 3': 1, timeout: 2 },
+  },
+  {
+    name: 'announced-losses',
+    voters: 3,
+    prefix: LED,
+    budgets: { exchange: ANY, heartbeat: 1, 'deliver 1': 2, propose: 1, 'lose-disk [12]': 1, timeout: 1, cut: 1 },
+  },
+  {
+    name: 'announced-by-a-deposed-leader',
+    voters: 3,
+    prefix: DEPOSED,
+    budgets: { exchange: ANY, heartbeat: ANY, deliver: 1, 'lose-disk 3': 1, propose: 1, read: 1 },
+  },
+  {
+    name: 'announced-rollback',
+    voters: 3,
+    prefix: LED,
+    budgets: {
+      exchange: ANY,
+      heartbeat: 1,
+      'deliver 1 3': 2,
+      'copy-disk 3': 1,
+      'roll-back 3': 1,
+      propose: 2,
+      timeout: 1,
+    },
+  },
+  {
+    name: 'announced-to-a-removed-voter',
+    voters: 3,
+    prefix: `${LED}; pause 1; remove 3 at 1; deliver 1 2; propose 1; deliver 2 1`,
+    budgets: { exchange: ANY, resume: ANY, 'cut 1': 1, 'beat 1': 1, 'lose-disk 1': 1, timeout: 1 },
+  },
+  {
+    name: 'announced-changes',
+    voters: 3,
+    learners: 1,
+    prefix: LED,
+    budgets: { exchange: ANY, 'add 4|remove [13]': 1, propose: 1, 'deliver 1': 2, 'timeout 2': 1 },
+  },
+  {
+    name: 'announced-among-two',
+    voters: 2,
+    prefix: LED,
+    budgets: { deliver: ANY, propose: 1, 'lose-disk': 1, 'read|remove': 1, timeout: 1 },
+  },
+];
+
 const TEXTBOOK: readonly Scope[] = [
   { name: 'restarted-voter', voters: 3, budgets: { exchange: ANY, deliver: 2, 'timeout [12]': 2, 'crash 3': 1 } },
   {
@@ -501,6 +587,7 @@ export const SCOPES: readonly Scope[] = [
   ...LOSSES,
   ...TWO_VOTERS,
   ...OTHER_DEPARTURES,
+  ...FOLLOWER_COMMITS.map((scope) => ({ ...scope, announces: true })),
   ...TEXTBOOK,
   ...PROGRESS.map((scope) => ({ ...scope, isProduction: true, healsAll: true })),
   ...WIDE.map((scope) => ({ ...scope, isSlow: true })),

@@ -104,7 +104,9 @@ function scopeOf(seed: number, random: Random): Scope {
   const joiners = Math.min(pick([0, 0, 1, 2], random), MEMBERS_MAX - voters - learners);
   const sometimes = (): boolean => random.below(4) === 0;
   const settings = { preVote: sometimes(), isProduction: sometimes(), splitsAppends: random.below(2) === 0 };
-  return { name: `walk ${seed}`, voters, learners, joiners, ...settings, budgets: {} };
+  // Takes no draw, so that the walks which tests name stay as they are.
+  const announces = seed % 3 === 1;
+  return { name: `walk ${seed}`, voters, learners, joiners, ...settings, announces, budgets: {} };
 }
 
 function pick<T>(items: readonly T[], random: Random): T {

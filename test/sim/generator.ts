@@ -1,4 +1,5 @@
 /** Generates a plan from a seed. */
+import { withAnnouncements } from './announcement-plans.ts';
 import { backgroundWorkOf } from './background-work.ts';
 import { withChunkedReads } from './chunked-plans.ts';
 import { amidDamage, amidReadErrors } from './damage-plans.ts';
@@ -41,7 +42,7 @@ const EXTENSIONS = [
 ];
 
 export function generate(seed: number): Plan {
-  return new Generator(seed).plan();
+  return withAnnouncements(new Generator(seed).plan());
 }
 
 class Generator {

@@ -90,6 +90,7 @@ function report(first: number, { runs, events, virtualMs, failures, marks }: Bat
     `${runs} runs from seed ${first} in ${seconds.toFixed(0)} s (${(runs / seconds).toFixed(0)} per second): ` +
       `${events} events, ${(virtualMs / 3_600_000).toFixed(1)} h of virtual time, ${failures.length} violations`,
   );
+  console.log(`${new Map(marks).get('announced') ?? 0} runs had announcements`);
   console.log(marks.map(([mark, times]) => `${mark} ${times}`).join(', '));
 }
 

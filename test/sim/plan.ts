@@ -14,6 +14,12 @@ export interface Plan {
 }
 
 export interface Knobs {
+  /** When leaders let their followers commit. Default: never. */
+  readonly announcerMode?: 'always' | 'measured';
+  /** The machine with this number declares no support for announcements. */
+  readonly earlierRelease?: number;
+  /** Whether the leader must or must not announce between `fromMs` and the horizon. */
+  readonly expectsAnnouncements?: { readonly fromMs: number; readonly isExpected: boolean };
   /** Some forwarded proposals arrive late, and some members treat them as etcd does (world/proposal-paths.ts). */
   readonly variesProposalPaths?: boolean;
   /** Some writes are cancelled or reach their deadline (workload/timeouts.ts). */
@@ -146,6 +152,8 @@ export interface RangeAction {
   readonly keysOnly?: boolean;
   readonly countOnly?: boolean;
   readonly serializable?: boolean;
+  /** The plan's faults end well within the request timeout. */
+  readonly mustNotTimeOut?: boolean;
   /** Uses RangeStream. */
   readonly stream?: boolean;
   /** The member reads the response in chunks, slowly. */
@@ -217,8 +225,8 @@ export type LossTrigger = 'voteRequest' | 'vote' | 'acknowledgement' | 'change';
 
 interface FaultBase {
   readonly atMs: number;
-  /** The affected member. Default, or if there is no leader: the first member. */
-  readonly node?: number | 'leader';
+  /** The affected member. Default, or if there is no leader: the first member. `followers`: all but the leader. */
+  readonly node?: number | 'leader' | 'followers';
 }
 
 export type Fault = FaultBase &

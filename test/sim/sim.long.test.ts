@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { IS_FULL_LENGTH } from '../support/test-length.ts';
+import { ANNOUNCING_SEED_MIN } from './announcement-plans.ts';
 import { BACKGROUND_SEED_MIN } from './background-work.ts';
 import { runBatch } from './batch.ts';
 import type { BackupCounts } from './checks/backup-book.ts';
@@ -22,6 +23,7 @@ const BATCHES = [
   [CHUNKED_SEED_MIN, IS_FULL_LENGTH ? 30 : 5],
   // The first of these reads amid elections.
   [996_218, IS_FULL_LENGTH ? 25 : 1],
+  [ANNOUNCING_SEED_MIN, IS_FULL_LENGTH ? 60 : 8],
 ] as const;
 /** The short batches miss some common situations. Which ones depends on the schedules. */
 const MISSED_MAX = IS_FULL_LENGTH ? 0 : 30;
@@ -56,6 +58,7 @@ describe('simulator', () => {
       expect(runs).toBe(count);
       for (const [mark, times] of marks) seen.set(mark, times);
     }
+    expect(seen.get('announced')).toBeGreaterThan(0);
     const missed = missingMarks(seen, true, true).filter((mark) => !RARE.includes(mark));
     expect(missed.length, missed.join(', ')).toBeLessThanOrEqual(MISSED_MAX);
   });

@@ -1,4 +1,5 @@
 /** Planted bugs that are patched into the source as it is loaded. Each is a mistake that a developer could make. */
+import { ANNOUNCEMENT_MUTATIONS } from './announcement-mutations.ts';
 import { AVAILABILITY_MUTATIONS } from './availability-mutations.ts';
 import { DAMAGE_MUTATIONS } from './damage-mutations.ts';
 import { DATA_LOSS_MUTATIONS } from './data-loss-mutations.ts';
@@ -281,6 +282,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   ...DATA_LOSS_MUTATIONS,
   ...DAMAGE_MUTATIONS,
   ...LARGE_WRITE_MUTATIONS,
+  ...ANNOUNCEMENT_MUTATIONS,
   ...READ_MUTATIONS,
   ...SNAPSHOT_MUTATIONS,
   ...WATCH_MUTATIONS,

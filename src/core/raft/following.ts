@@ -1,5 +1,6 @@
 /** A follower's side: entries, heartbeats and snapshots from the leader (paper §5.3, §7). */
 import { MessageType, type Message, type Snapshot } from '../gen/raftpb.ts';
+import { isAnnouncement, onAnnouncement } from './announcements.ts';
 import { configurationFrom, members } from './configuration.ts';
 import { newMessage } from './messages.ts';
 import type { RaftState } from './raft-state.ts';
@@ -47,7 +48,10 @@ export function onHeartbeat(state: RaftState, message: Message): void {
   // A heartbeat names no term for its index, and a log that was rolled back may hold another entry there. A log that ends in
   // the leader's term matches the leader's. Any other log is behind, and learns the commit index with the next entries.
   if (log.lastTerm === state.term) log.commitTo(message.commit);
+  if (isAnnouncement(message)) return onAnnouncement(state, message);
   const response = newMessage(MessageType.MsgHeartbeatResp, message.from);
+  // The echo declares support for announcements. etcd members and releases up to 0.7.0 neither set nor read this field.
+  response.rejectHint = message.rejectHint;
   // The context would confirm the leader's reads. etcd members and earlier releases ignore `reject` here.
   if (state.isPassive) response.reject = true;
   else response.context = message.context;

@@ -93,6 +93,9 @@ export class RaftState {
   readonly onRollback: RaftOptions['onRollback'];
   acknowledged: Acknowledged = { mayHaveSent: true, index: 0 };
 
+  /** The highest index that the leader of this term has announced, as far as this member knows (announcements.ts). */
+  announced = 0;
+
   /** Leader: see Raft.holdsCommits. */
   holdsCommits = false;
   /** Leader: the commit index that `holdsCommits` is withholding from some followers; 0 if none. */
@@ -264,6 +267,7 @@ export class RaftState {
     this.uncommittedBytes = 0;
     this.appendsDue = false;
     this.commitHeld = 0;
+    this.announced = 0;
     this.readOnly.clear();
     this.earlyReads = [];
     this.tracker.reset(this.log.lastIndex);

@@ -8,6 +8,7 @@ import {
   type Message,
   type SnapshotMetadata,
 } from '../gen/raftpb.ts';
+import { announce, commitAnnounced, commitBound } from './announcements.ts';
 import { encodeAnyConfChange, type AnyConfChange } from './conf-change.ts';
 import { confStateOf, configurationFrom, type Configuration } from './configuration.ts';
 import { campaign, onVoteRequest, onVoteResponse, sticksToLeader } from './elections.ts';
@@ -157,6 +158,11 @@ export class Raft {
 
   get committed(): number {
     return this.#state.log.committed;
+  }
+
+  /** On a leader: the highest index that any member may have committed, and acknowledged to a client. */
+  get commitBound(): number {
+    return commitBound(this.#state);
   }
 
   /**
@@ -359,6 +365,12 @@ export class Raft {
     assert(sequence <= this.#sequence, 'no such Ready', { sequence, last: this.#sequence });
     this.#state.durability.acknowledged(sequence);
     if (this.#state.role === 'leader') countOwnAppend(this.#state);
+    else commitAnnounced(this.#state);
+  }
+
+  /** On a leader: lets the followers commit what it has synced (announcements.ts). Returns whether it sent anything. */
+  announce(): boolean {
+    return this.#state.role === 'leader' && announce(this.#state);
   }
 
   /** The state machine holds the effect of everything up to `index`. */

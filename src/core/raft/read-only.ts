@@ -7,7 +7,7 @@ export interface PendingRead {
   readonly from: bigint;
   /** The requester's identifier for the read, returned unchanged. */
   readonly context: Uint8Array;
-  /** The commit index when the read arrived. The read must observe it. */
+  /** The leader's commitBound() when the read arrived. The read must observe it. */
   readonly index: number;
 }
 

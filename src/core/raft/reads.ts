@@ -1,5 +1,6 @@
 /** Linearizable reads without a log entry (dissertation §6.4). */
 import { EntryType, MessageType, type Message } from '../gen/raftpb.ts';
+import { commitBound } from './announcements.ts';
 import { isSoleVoter } from './configuration.ts';
 import { newMessage } from './messages.ts';
 import type { PendingRead } from './read-only.ts';
@@ -20,7 +21,7 @@ export function requestRead(state: RaftState, from: bigint, context: Uint8Array)
 
 function readAsLeader(state: RaftState, from: bigint, context: Uint8Array): boolean {
   if (state.readOnly.size + state.earlyReads.length >= state.limits.pendingReadsMax) return false;
-  const read: PendingRead = { from, context, index: state.log.committed };
+  const read: PendingRead = { from, context, index: commitBound(state) };
   // Until the leader commits in its own term, its commit index may be behind what an earlier leader acknowledged.
   if (!state.committedInTerm) state.earlyReads.push(read);
   else confirm(state, read);
@@ -30,7 +31,7 @@ function readAsLeader(state: RaftState, from: bigint, context: Uint8Array): bool
 /** The read index if this member is the leader and sole voter and has committed in its term; otherwise undefined. */
 export function readIndexAlone(state: RaftState): number | undefined {
   const alone = state.role === 'leader' && isSoleVoter(state.tracker.configuration, state.id);
-  return alone && state.committedInTerm ? state.log.committed : undefined;
+  return alone && state.committedInTerm ? commitBound(state) : undefined;
 }
 
 /** Resumes the reads that were waiting for the first commit of this term. */
@@ -38,7 +39,7 @@ export function serveEarlyReads(state: RaftState): void {
   if (state.earlyReads.length === 0 || !state.committedInTerm) return;
   const reads = state.earlyReads;
   state.earlyReads = [];
-  for (const { from, context } of reads) confirm(state, { from, context, index: state.log.committed });
+  for (const { from, context } of reads) confirm(state, { from, context, index: commitBound(state) });
 }
 
 /**

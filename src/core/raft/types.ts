@@ -123,7 +123,10 @@ export interface SoftState {
   readonly role: Role;
 }
 
-/** Once `applied >= index`, the read that was asked for with `context` can be served linearizably. */
+/**
+ * Once `applied >= index`, the read that was asked for with `context` can be served linearizably. If the term changes
+ * before `index` is committed, the log may never reach it, and the caller must repeat the read.
+ */
 export interface ReadState {
   readonly index: number;
   readonly context: Uint8Array;

@@ -86,6 +86,8 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     requestIds,
     tickMs: config.heartbeatMs,
     readTimeoutMs: requestMs(config),
+    hasPublished: (id) => (state.cluster.member(id)?.clientURLs.length ?? 0) > 0,
+    announcerMode: deps.announcerMode,
     onLogError,
     onUncaught,
     onLogProgress: () => {

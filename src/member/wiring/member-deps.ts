@@ -8,6 +8,7 @@ import type { RootLogger } from '#adapters/observability/logger.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { FixedSlices } from '#server/state/apply-loop.ts';
 import type { PeerNetwork } from '#server/peers/peer-transport.ts';
+import type { AnnouncerMode } from '#server/raft/announcer.ts';
 import type { Scope } from '#server/scope.ts';
 import type { Verifier } from '#server/integrity/verifier.ts';
 import type { AuthPlatform } from './auth.ts';
@@ -48,6 +49,8 @@ export interface MemberDeps extends RepairOptions, DataSources {
   readonly missedIndexBytesMax?: number | undefined;
   /** For tests with little data: overrides CoreLimits.rangeChunkBytes. */
   readonly rangeChunkBytes?: number | undefined;
+  /** For tests: overrides when the leader lets its followers commit. */
+  readonly announcerMode?: AnnouncerMode | undefined;
   /** Creates the backup writer. undefined: no backup. */
   readonly backup?: ((member: BackedUpMember) => BackupWriter) | undefined;
   /**

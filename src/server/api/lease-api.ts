@@ -136,10 +136,10 @@ export class LeaseApi {
     return this.#timeToLiveHere(request).then((found) => ({ header, ID: request.ID, ...(found ?? { TTL: -1 }) }));
   }
 
-  /** An entry that another member has acknowledged may be committed but not yet applied here. */
+  /** An entry that another member has acknowledged may not be applied here yet, or even known as committed. */
   get #isCurrentLeader(): boolean {
     const { lessor, node, applyLoop } = this.#deps;
-    return lessor.primary && applyLoop.appliedIndex >= node.commitIndex;
+    return lessor.primary && applyLoop.appliedIndex >= node.commitBound;
   }
 
   /**

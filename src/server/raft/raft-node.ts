@@ -9,6 +9,7 @@ import {
   MessageType,
   type ConfChange,
   type ConfState,
+  type HardState,
   type Message,
   type Snapshot,
   type SnapshotMetadata,
@@ -19,6 +20,7 @@ import type { Raft } from '#core/raft/raft.ts';
 import { NONE, type RaftStatus, type Ready, type SoftState } from '#core/raft/types.ts';
 import type { ApplyLoop } from '../state/apply-loop.ts';
 import { Acknowledgements } from './acknowledgements.ts';
+import { Announcer, type AnnouncerDeps } from './announcer.ts';
 import { CommitCoalescer } from './commit-coalescer.ts';
 import type { DurableLog } from './durable-log.ts';
 import { MissedElections } from './missed-elections.ts';
@@ -29,7 +31,7 @@ import { ReadIndexBatcher } from './read-index-batcher.ts';
 import type { RequestIds } from './request-ids.ts';
 import { FastFailover } from './fast-failover.ts';
 
-export interface RaftNodeDeps {
+export interface RaftNodeDeps extends Pick<AnnouncerDeps, 'announcerMode' | 'hasPublished'> {
   readonly raft: Raft;
   readonly log: DurableLog;
   readonly clock: Clock;
@@ -68,6 +70,7 @@ export interface RaftNodePartners {
 
 export class RaftNode {
   readonly admission: WriteAdmission;
+  readonly announcer: Announcer;
   readonly #deps: RaftNodeDeps;
   readonly #outbox: Outbox;
   readonly #queue: ProposalQueue;
@@ -86,6 +89,8 @@ export class RaftNode {
   #cancelTick: (() => void) | undefined;
   /** The leader in the previous SoftState. */
   #lastLeader = NONE;
+  /** The term in the previous HardState. */
+  #lastTerm = 0;
   #leaderChanges = 0;
   #lateHeartbeats = 0;
   #lastTickMs = 0;
@@ -106,6 +111,7 @@ export class RaftNode {
       propose: (write) => this.#queue.add(write),
       unappliedEntries: () => this.commitIndex - (this.#partners?.applyLoop.appliedIndex ?? 0),
     });
+    this.announcer = new Announcer(deps);
     this.#fastFailover = new FastFailover({ raft: deps.raft, clock: deps.clock, onChange: () => this.#pump() });
     this.#commitCoalescer = new CommitCoalescer({ raft: deps.raft, clock: deps.clock, onChange: () => this.#pump() });
     this.#reads = new ReadIndexBatcher({
@@ -148,6 +154,11 @@ export class RaftNode {
 
   get commitIndex(): number {
     return this.#deps.raft.committed;
+  }
+
+  /** See Raft.commitBound. */
+  get commitBound(): number {
+    return this.#deps.raft.commitBound;
   }
 
   /** The monotonic time of the last leader change. */
@@ -291,6 +302,7 @@ export class RaftNode {
   step(message: Message): void {
     if (this.#isSilent() || this.#partners === undefined) return;
     this.#missedElections.noteMessage(message);
+    this.announcer.incoming(message);
     // The leader cannot know that this member applies slowly. It sends the entries again, as after a loss.
     if (message.type === MessageType.MsgApp && message.entries.length > 0 && this.#isLogFull()) return;
     try {
@@ -302,6 +314,7 @@ export class RaftNode {
   }
 
   reportUnreachable(id: bigint): void {
+    this.announcer.disconnected(id);
     this.#deps.raft.reportUnreachable(id);
   }
 
@@ -475,6 +488,7 @@ export class RaftNode {
     this.#write(ready);
     this.#deps.onLogProgress?.();
     for (const { index, context } of ready.readStates) this.#reads.answered(index, context);
+    if (ready.hardState !== undefined) this.#noteTerm(ready.hardState);
     if (this.isLeader) this.#commitCoalescer.note(ready.entries.length > 0, ready.committedEntries.length > 0);
     if (ready.committedEntries.length > 0) this.#running().applyLoop.push(ready.committedEntries);
   }
@@ -490,9 +504,11 @@ export class RaftNode {
       return;
     }
     const release = this.#outbox.hold(messagesAfterAppend);
+    this.announcer.writing(raft.lastIndex);
     log.append(hardState, entries, 'sync', (error) => {
       if (error === undefined) {
         raft.appended(sequence);
+        this.announcer.synced();
         release();
       }
       this.#wrote(error);
@@ -522,12 +538,21 @@ export class RaftNode {
     });
   }
 
-  #send(messages: readonly Message[]): void {
-    if (messages.length === 0 || this.#isSilent()) return;
+  #send(due: readonly Message[]): void {
+    if (due.length === 0 || this.#isSilent()) return;
+    const messages = this.announcer.outgoing(due);
     const { send, sendSnapshot } = this.#running();
     const snapshots = messages.filter(({ type }) => type === MessageType.MsgSnap);
     send(snapshots.length === 0 ? messages : messages.filter(({ type }) => type !== MessageType.MsgSnap));
     for (const message of snapshots) sendSnapshot(message);
+  }
+
+  /** Runs after the Ready's read states, which may be of the previous term. */
+  #noteTerm({ term, commit }: HardState): void {
+    if (term === this.#lastTerm) return;
+    this.#lastTerm = term;
+    this.#reads.termChanged(commit);
+    this.#reads.begin();
   }
 
   #noteSoftState(state: SoftState): void {

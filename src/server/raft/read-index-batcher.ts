@@ -43,8 +43,8 @@ export class ReadIndexBatcher {
   readonly #byContext = new Map<bigint, Round>();
   /** Reads that wait for the next round. */
   #waiting: Reader[] = [];
-  /** Rounds that have their read index and wait for it to be applied. */
-  readonly #applying = new Set<Round>();
+  /** Rounds that wait for their read index to be applied, with that index. */
+  readonly #applying = new Map<Round, number>();
   #size = 0;
   /** Counted as in etcd. `slow`: timeouts and stale responses. `failed`: requests lost in a leader change. */
   readonly totals = { slow: 0, failed: 0 };
@@ -97,7 +97,7 @@ export class ReadIndexBatcher {
     round.readers = round.readers.filter(({ isProbe }) => !isProbe);
     this.#size -= probes.length;
     for (const probe of probes) probe.resolve();
-    this.#applying.add(round);
+    this.#applying.set(round, index);
     this.#deps.whenApplied(index, () => {
       this.#applying.delete(round);
       this.#size -= round.readers.length;
@@ -113,6 +113,16 @@ export class ReadIndexBatcher {
     }
   }
 
+  /** The reads that wait for an index beyond `committed` join the next round, because a new leader may never reach it. */
+  termChanged(committed: number): void {
+    for (const [round, index] of this.#applying) {
+      if (index <= committed) continue;
+      this.#applying.delete(round);
+      this.#waiting = this.#waiting.concat(round.readers);
+      round.readers = [];
+    }
+  }
+
   tick(nowMs: number): void {
     const expire = (readers: Reader[]): Reader[] => {
       if (!readers.some(({ deadlineMs }) => deadlineMs <= nowMs)) return readers;
@@ -124,7 +134,7 @@ export class ReadIndexBatcher {
       return readers.filter(({ deadlineMs }) => deadlineMs > nowMs);
     };
     this.#waiting = expire(this.#waiting);
-    for (const round of this.#applying) round.readers = expire(round.readers);
+    for (const round of this.#applying.keys()) round.readers = expire(round.readers);
     for (const round of this.#rounds) {
       round.readers = expire(round.readers);
       if (round.readers.length === 0) this.#forget(round);
@@ -133,7 +143,7 @@ export class ReadIndexBatcher {
   }
 
   stop(): void {
-    for (const round of [...this.#rounds, ...this.#applying]) {
+    for (const round of [...this.#rounds, ...this.#applying.keys()]) {
       this.#fail(round.readers, 'Stopped');
       round.readers = [];
     }

@@ -100,7 +100,7 @@ export class ApplyLoop {
   #handler: EntryHandler | undefined;
   readonly #entries = new Queue<Entry>();
   /** In the order of their indexes. */
-  readonly #waiters = new Queue<IndexWaiter>();
+  readonly #waiters: IndexWaiter[] = [];
   #appliedIndex: number;
   #appliedTerm: number;
   #scheduled = false;
@@ -194,8 +194,10 @@ export class ApplyLoop {
 
   /** Calls `done` once everything up to `index` is applied; at once if it is. Indexes must come in ascending order. */
   whenApplied(index: number, done: () => void): void {
-    if (index <= this.#appliedIndex) done();
-    else this.#waiters.push({ index, done });
+    if (index <= this.#appliedIndex) return done();
+    // A read index of an earlier term may be higher, and may never be reached.
+    const at = this.#waiters.findLastIndex((waiter) => waiter.index <= index) + 1;
+    this.#waiters.splice(at, 0, { index, done });
   }
 
   #running(): EntryHandler {
@@ -284,7 +286,7 @@ export class ApplyLoop {
 
   #wakeWaiters(): void {
     for (;;) {
-      const waiter = this.#waiters.peek();
+      const waiter = this.#waiters[0];
       if (waiter === undefined || waiter.index > this.#appliedIndex) return;
       this.#waiters.shift();
       waiter.done();

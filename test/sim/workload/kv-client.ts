@@ -251,6 +251,7 @@ export class KvClient {
 
   #judgeRefusedRange(action: RangeAction, message: string, { outcome, window }: Called, revision: number): void {
     const { world } = this.#caller;
+    require(action.mustNotTimeOut !== true || !message.includes('timed out'), 'read hangs', () => message);
     if (outcome.kind !== 'error' || this.#caller.isTemporary(outcome.error)) return;
     if (action.chunked === true && this.#isEnding(message, window)) return;
     const isCompacted = message === COMPACTED && revision < world.log.reference.compactRevAt(window.respondedIndex);

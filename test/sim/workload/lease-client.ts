@@ -88,7 +88,10 @@ export class LeaseClient {
     const id = this.#slots.get(slot) ?? 77n;
     const { reference } = world.log;
     const asked = this.#caller.window();
-    const window = { ...asked, invokedIndex: Math.min(asked.invokedIndex, this.#appliedByLeaders()) };
+    // The member that is called renews no lease whose revocation it has applied.
+    const appliedHere = this.#caller.node.serving?.member?.server.applyLoop.appliedIndex ?? 0;
+    const knownIndex = Math.max(appliedHere, this.#appliedByLeaders());
+    const window = { ...asked, invokedIndex: Math.min(asked.invokedIndex, knownIndex) };
     const renewal = await this.#sendKeepAlive(id);
     if (renewal === undefined) return undefined;
     world.observe(renewal.header);

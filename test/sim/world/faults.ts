@@ -7,14 +7,18 @@ import type { SimWorld } from './sim-world.ts';
 
 export function scheduleFaults(world: SimWorld, clients: readonly SimClient[]): void {
   for (const fault of world.plan.faults) {
-    world.scheduler.at(fault.atMs, `fault ${fault.kind}`, () => inflict(world, victimOf(world, fault), clients, fault));
+    world.scheduler.at(fault.atMs, `fault ${fault.kind}`, () => {
+      const victim = victimOf(world, fault);
+      const victims = fault.node === 'followers' ? world.nodes.filter((node) => node !== victim) : [victim];
+      for (const node of victims) inflict(world, node, clients, fault);
+    });
   }
 }
 
 function victimOf(world: SimWorld, { node = 0 }: Fault): SimNode {
   const { nodes, marks } = world;
   const first = nodes[0] as SimNode;
-  if (node !== 'leader') return nodes[node % nodes.length] ?? first;
+  if (typeof node === 'number') return nodes[node % nodes.length] ?? first;
   const leader = nodes.find(({ serving }) => serving?.member?.server.node.isLeader === true);
   if (leader !== undefined && nodes.length > 1) marks.hit('leaderFault');
   return leader ?? first;

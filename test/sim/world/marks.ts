@@ -139,7 +139,9 @@ export const STALE_MARKS = [
 /** Additional marks for the seeds that chunked-plans.ts extends. */
 export const CHUNKED_MARKS = ['chunkAfterCompaction', 'readEndedBySnapshot', 'readEndedForSpace'] as const;
 
-export type Mark = (typeof MARKS | typeof CLUSTER_MARKS | typeof STALE_MARKS | typeof CHUNKED_MARKS)[number];
+/** `announced` counts the runs in which a leader has announced (announcement-plans.ts). */
+export type Mark =
+  (typeof MARKS | typeof CLUSTER_MARKS | typeof STALE_MARKS | typeof CHUNKED_MARKS)[number] | 'announced';
 
 /** Counts how often each mark was reached. */
 export class Marks {

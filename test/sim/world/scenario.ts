@@ -68,6 +68,7 @@ export class Scenario {
     await Promise.race([done, world.sleep(world.plan.knobs.horizonMs, 'horizon')]);
     await world.sleep(Math.max(0, world.plan.knobs.horizonMs - world.nowMs), 'horizon');
     world.line('faults stop');
+    world.announcements.checkExpected();
     await heal(world, this.#clients);
     // An operation that began during the faults can still fail and end the process.
     if (world.nodes.some(({ process }) => process?.hadFault === true))

@@ -341,6 +341,14 @@ export class SimNode {
     return this.#knobs.damage?.ignoresNotes === true;
   }
 
+  get isEarlierRelease(): boolean {
+    return this.#host.nodes.indexOf(this) === this.#knobs.earlierRelease;
+  }
+
+  get announcerMode(): MemberDeps['announcerMode'] {
+    return this.isEarlierRelease ? 'never' : (this.#knobs.announcerMode ?? 'never');
+  }
+
   get mayDiffer(): boolean {
     return this.#knobs.strayLeases !== undefined;
   }
@@ -613,6 +621,7 @@ export class SimProcess {
       onFatal: (what, error) => this.#fatal(what, error),
       ...this.node.smallLimits,
       rangeChunkBytes: RANGE_CHUNK_BYTES,
+      announcerMode: this.node.announcerMode,
       backup: this.#host.backup?.writerFor(this),
       onEntry: (entry) => {
         if (this.alive) this.#host.entry(this, entry);

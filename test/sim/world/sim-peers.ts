@@ -256,6 +256,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
       if (handler.isRemoved(from)) return sender.#hearOfRemoval(this.#process.node);
       this.#remotes.set(from, sender.#process.node);
     }
+    if (message.type === MessageType.MsgHeartbeat && this.#process.node.isEarlierRelease) message.rejectHint = 0;
     if (message.type !== MessageType.MsgSnapStatus || !this.#process.node.ignoresNotes) handler.process(message);
   }
 

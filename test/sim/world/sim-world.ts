@@ -5,6 +5,7 @@ import type { Entry, Message } from '#core/gen/raftpb.ts';
 import type { ResponseHeader } from '#core/gen/rpc.ts';
 import { PowerLoss, StaleFile } from '../../support/memory-file-system.ts';
 import { checkAbandonedWrites } from '../checks/abandoned-writes.ts';
+import { Announcements } from '../checks/announcements.ts';
 import { CommittedLog } from '../checks/committed-log.ts';
 import { LeaseBook } from '../checks/lease-book.ts';
 import { LockBook } from '../checks/lock-book.ts';
@@ -49,6 +50,7 @@ export class SimWorld implements NodeHost {
   readonly leases: LeaseBook;
   readonly locks = new LockBook();
   readonly raftLogs: RaftLogs;
+  readonly announcements = new Announcements(this);
   readonly incidents = new Incidents(this);
   readonly timedLoss = new TimedLoss(this);
   readonly damage = new Damage(this);
@@ -330,6 +332,7 @@ export class SimWorld implements NodeHost {
     if (process.node.divergence === undefined) this.raftLogs.sent(process, message);
     else this.incidents.sentByDiverged(process, message);
     this.timedLoss.sent(process.node, message);
+    if (process.node.divergence === undefined) this.announcements.sent(process, message);
   }
 
   mayReach(node: SimNode, message: Message): boolean {

@@ -53,6 +53,7 @@ export function collectServerMetrics(
     showAlarms(metrics, member);
   });
   collectRaft(metrics, member);
+  collectFollowerCommits(registry, member);
   collectStore(metrics, member);
   collectWatches(metrics, hub);
   collectDiskHealth(registry, member, slowDisk);
@@ -98,6 +99,15 @@ function collectRaft({ server }: EtcdMetrics, member: Server): void {
   server.proposalsFailed.collect(() => proposals.failures);
   server.slowReadIndexes.collect(() => node.readTotals.slow);
   server.readIndexesFailed.collect(() => node.readTotals.failed);
+}
+
+function collectFollowerCommits(registry: MetricRegistry, { node: { announcer } }: Server): void {
+  registry
+    .gauge('quorate_follower_commits_active', 'Whether this member leads, and lets its followers commit.')
+    .collect(() => (announcer.isActive ? 1 : 0));
+  registry
+    .counter('quorate_follower_commits_announcements_total', 'WAL syncs that this member has announced as the leader.')
+    .collect(() => announcer.total);
 }
 
 function collectStore({ mvcc, lease, server }: EtcdMetrics, member: Server): void {

@@ -197,10 +197,10 @@ describe('ApplyLoop', () => {
     });
   });
 
-  test('whenApplied() calls back immediately for an applied index, and otherwise once it is applied', () => {
+  test('whenApplied() calls back immediately for an applied index, and otherwise once it is applied, in any order of calls', () => {
     const rig = new Rig(4);
     const notified: number[] = [];
-    for (const index of [4, 5, 5, 6, 8]) rig.loop.whenApplied(index, () => notified.push(index));
+    for (const index of [4, 5, 8, 6, 5]) rig.loop.whenApplied(index, () => notified.push(index));
     expect(notified).toEqual([4]);
     rig.loop.push([alarm(5, 1n), alarm(6, 1n), alarm(7, 1n)]);
     expect(notified).toEqual([4, 5, 5, 6]);

@@ -15,6 +15,7 @@ import { ServerCore, type CoreDeps, type Server } from '#server/core.ts';
 import type { DurableLog, LogDone } from '#server/raft/durable-log.ts';
 import { LeaseApi } from '#server/api/lease-api.ts';
 import type { PeerCalls } from '#server/peers/peer-transport.ts';
+import type { AnnouncerMode } from '#server/raft/announcer.ts';
 import { Proposals } from '#server/raft/proposals.ts';
 import { RaftNode } from '#server/raft/raft-node.ts';
 import { RequestIds } from '#server/raft/request-ids.ts';
@@ -92,6 +93,12 @@ export class HeldLog implements DurableLog {
   }
 }
 
+interface RigOptions {
+  readonly preVote?: boolean;
+  readonly logBytesMax?: number;
+  readonly announcerMode?: AnnouncerMode;
+}
+
 export class NodeRig {
   readonly id: bigint;
   /** Nothing is applied as long as it is set. */
@@ -119,7 +126,11 @@ export class NodeRig {
   readonly calls: Partial<PeerCalls> = {};
   outbox: Message[] = [];
 
-  constructor(id: bigint, voters: readonly bigint[], preVote = true, logBytesMax = Infinity) {
+  constructor(
+    id: bigint,
+    voters: readonly bigint[],
+    { preVote = true, logBytesMax = Infinity, announcerMode = 'never' }: RigOptions = {},
+  ) {
     this.id = id;
     this.log = new HeldLog(this.clock);
     this.raft = new Raft({
@@ -158,6 +169,8 @@ export class NodeRig {
       readTimeoutMs: REQUEST_MS,
       waitingBytesMax: 1 << 20,
       logBytesMax,
+      announcerMode,
+      hasPublished: () => true,
       onLogError: (error) => {
         throw error;
       },
@@ -265,9 +278,9 @@ export class ClusterRig {
   readonly cutOff = new Set<bigint>();
   readonly #inboxes = new Map<bigint, Message[]>();
 
-  constructor(count: number, { preVote = true, logBytesMax = Infinity } = {}) {
+  constructor(count: number, options: RigOptions = {}) {
     const ids = Array.from({ length: count }, (_, at) => BigInt(at + 1));
-    this.members = ids.map((id) => new NodeRig(id, ids, preVote, logBytesMax));
+    this.members = ids.map((id) => new NodeRig(id, ids, options));
   }
 
   member(id: number): NodeRig {
