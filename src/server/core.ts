@@ -17,6 +17,7 @@ import type { Backend } from '#core/mvcc/backend.ts';
 import type { MvccStore } from '#core/mvcc/store.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import type { Space } from '#core/usage/shortage.ts';
 import type { ApplyLoop } from './state/apply-loop.ts';
 import type { Authenticator } from './callers/authenticator.ts';
 import type { Caller } from './callers/caller.ts';
@@ -30,7 +31,7 @@ import type { RequestIds } from './raft/request-ids.ts';
 import type { RangeGate } from './state/range-gate.ts';
 import type { Readers } from './state/readers.ts';
 import type { StorageWorker } from './state/storage-worker.ts';
-import type { VolumeGuard } from './state/volume-guard.ts';
+import { COMMIT_FACTOR, type VolumeGuard } from './state/volume-guard.ts';
 import { may } from './status.ts';
 
 export interface CoreLimits extends Pick<MemoryPlan, 'leasesMax' | 'writeBytesMax'> {
@@ -135,6 +136,15 @@ export class ServerCore {
    */
   quotaUsedBytes(): number {
     return this.#deps.backend.dataBytes() + this.#deps.pendingDataBytes();
+  }
+
+  /** By the quota or the disk, whichever leaves less. Unlike hasRoom(), it is an estimate, and reserves nothing. */
+  space(): Space {
+    const { limits, volumes, pendingDataBytes } = this.#deps;
+    const usedBytes = this.quotaUsedBytes();
+    const onDiskBytes = (volumes?.availableBytes ?? Infinity) - COMMIT_FACTOR * pendingDataBytes();
+    const freeBytes = Math.max(0, Math.min(limits.quotaBytes - usedBytes, onDiskBytes));
+    return { freeBytes, totalBytes: usedBytes + freeBytes };
   }
 
   /** Whether a write of this cost fits both the quota and the disk. */

@@ -131,9 +131,11 @@ function summaryOf({
   database,
   fastestGrowing: fastest,
   prefixes,
+  tenants = [],
   warnings = [],
 }: UsageReport): string[] {
   const lines = [...warnings.map((warning) => `Warning: ${warning}.`), ...(complete ? [] : [COUNTING])];
+  for (const under of tenants) lines.push(`Tenants under ${under.prefix}: ${count(under.count)} of ${count(under.max)}.`);
   if (fastest !== undefined) {
     const manager = fastest.manager === undefined ? '' : `, last written by ${fastest.manager}`;
     lines.push(`Fastest growing: ${fastest.prefix} at ${growthText(fastest.growthBytesPerSecond)}${manager}.`);

@@ -159,6 +159,8 @@ function raft(values: OptionValues): Pick<ServerConfig, RaftField> {
 type LimitField =
   | 'quotaBytes'
   | 'prefixQuotas'
+  | 'tenantMetrics'
+  | 'earlyCompaction'
   | 'kubernetesPrefixes'
   | 'backendBatchIntervalMs'
   | 'maxTxnOps'
@@ -182,6 +184,8 @@ function limits(values: OptionValues): Pick<ServerConfig, LimitField> {
   return {
     quotaBytes,
     prefixQuotas: readQuotaSettings(values, quotaBytes),
+    tenantMetrics: values.get('tenant-metrics'),
+    earlyCompaction: values.get('early-compaction'),
     kubernetesPrefixes: readKubernetesPrefixes(values),
     backendBatchIntervalMs: positiveOr(values.get('backend-batch-interval'), BACKEND_BATCH_INTERVAL_MS_DEFAULT),
     maxTxnOps: values.get('max-txn-ops'),

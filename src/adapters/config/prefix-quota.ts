@@ -1,4 +1,4 @@
-/** --prefix-quota, --resource-type-quota and --kubernetes-prefix. */
+/** --prefix-quota, --tenant-quota, --resource-type-quota and --kubernetes-prefix. */
 import type { Limit, PrefixLimit, QuotaSettings } from '#core/usage/quota.ts';
 import { invalidValue } from './config-error.ts';
 import type { OptionValues } from './option-values.ts';
@@ -17,7 +17,8 @@ const INNER_LIMIT = /=[\d.]+ ?(?:keys?|[kmgt]i?b?|b)[\s,;]/i;
 /** `quotaBytes` is the store's quota. Throws ConfigError. */
 export function readQuotaSettings(values: OptionValues, quotaBytes: number): QuotaSettings {
   return {
-    prefixes: values.get('prefix-quota').map(prefixLimit),
+    prefixes: values.get('prefix-quota').map((given) => prefixLimit('prefix-quota', given)),
+    tenants: values.get('tenant-quota').map(tenantLimit),
     resourceType: resourceTypeLimit(values.get('resource-type-quota'), quotaBytes),
   };
 }
@@ -33,20 +34,27 @@ export function readKubernetesPrefixes(values: OptionValues): string[] {
   );
 }
 
-function prefixLimit(given: string): PrefixLimit {
+function tenantLimit(given: string): PrefixLimit {
+  const limit = prefixLimit('tenant-quota', given);
+  if (limit.prefix.endsWith('/') && !limit.prefix.endsWith('*/')) return limit;
+  const problem = 'its prefix must be the parent of the tenants and end with a slash, as /tenants/=1GiB';
+  throw invalidValue('flag --tenant-quota', given, problem);
+}
+
+function prefixLimit(flag: 'prefix-quota' | 'tenant-quota', given: string): PrefixLimit {
   const text = given.trim();
   const [, prefix, keys, amount, multiplier = ''] = PREFIX_QUOTA.exec(text) ?? [];
   if (prefix === undefined) {
     const problem = 'it must be a prefix and a limit with its unit, as /registry/events/=1GiB or /jobs/=50000keys';
-    throw invalidValue('flag --prefix-quota', given, problem);
+    throw invalidValue(`flag --${flag}`, given, problem);
   }
   // Either mistake would give a prefix that matches no key, and so no quota.
-  if (/\s$/.test(prefix)) throw invalidValue('flag --prefix-quota', given, 'remove the space before the =');
+  if (/\s$/.test(prefix)) throw invalidValue(`flag --${flag}`, given, 'remove the space before the =');
   if (INNER_LIMIT.test(prefix)) {
     const problem = 'it holds several quotas: separate them with commas, or in a YAML list give each its own entry';
-    throw invalidValue('flag --prefix-quota', given, problem);
+    throw invalidValue(`flag --${flag}`, given, problem);
   }
-  const common = { prefix, source: `--prefix-quota ${text.slice(prefix.length + 1)}` };
+  const common = { prefix, source: `--${flag} ${text.slice(prefix.length + 1)}` };
   if (keys !== undefined) return { ...common, unit: 'keys', limit: Number(keys) };
   const limit = Math.round(Number(amount) * (MULTIPLIERS.get(multiplier.toLowerCase()) as number));
   return { ...common, unit: 'bytes', limit };

@@ -117,6 +117,8 @@ export interface ServerConfig {
   /** Infinity: no limit. */
   readonly quotaBytes: number;
   readonly prefixQuotas: QuotaSettings;
+  readonly tenantMetrics: boolean;
+  readonly earlyCompaction: boolean;
   /** The --etcd-prefix of each API server. */
   readonly kubernetesPrefixes: readonly string[];
   readonly backendBatchIntervalMs: number;

@@ -125,7 +125,7 @@ export class Applier {
       const work = this.#largeWork(command);
       if (work !== undefined) return new WorkJob(this.#runLarge(work, hasRoom, new ResponseBudget(memory)));
       if (command.kind === 'compaction' && this.#deps.isHistoryOwed?.() === true) return this.#delayed(command.request);
-      return this.#resultOf(this.#run(command, nowMs, index), hasRoom);
+      return this.#resultOf(this.#run(command, nowMs, index, origin), hasRoom);
     } catch (error) {
       return refusalOf(error);
     }
@@ -208,7 +208,7 @@ export class Applier {
     return command.kind === 'txn' && isCompactionMark(command.request);
   }
 
-  #run(command: Command, nowMs: number, index: number): AnyResponse | undefined {
+  #run(command: Command, nowMs: number, index: number, origin?: EntryOrigin): AnyResponse | undefined {
     const { store, cluster } = this.#deps;
     switch (command.kind) {
       case 'put':
@@ -224,7 +224,7 @@ export class Applier {
       case 'compaction':
         return this.#compact(command.request);
       case 'leaseGrant':
-        return this.#grant(command.request, nowMs);
+        return this.#grant(command.request, nowMs, authInfoOf(origin).username);
       case 'leaseRevoke':
         return this.#revoke(command.request);
       case 'leaseCheckpoint':
@@ -281,8 +281,8 @@ export class Applier {
     return { header: { revision: this.#deps.store.currentRev } };
   }
 
-  #grant(request: LeaseGrantRequest, nowMs: number): LeaseGrantResponseInit {
-    const TTL = this.#deps.lessor.grant(request.ID, request.TTL, nowMs);
+  #grant(request: LeaseGrantRequest, nowMs: number, username: string): LeaseGrantResponseInit {
+    const TTL = this.#deps.lessor.grant(request.ID, request.TTL, nowMs, username);
     return { header: { revision: this.#deps.store.currentRev }, ID: request.ID, TTL };
   }
 

@@ -5,11 +5,13 @@
 export const AGREED_NAMES = [
   'quota-backend-bytes',
   'prefix-quota',
+  'tenant-quota',
   'resource-type-quota',
   'kubernetes-prefix',
   'max-request-bytes',
   'max-txn-ops',
   'auto-compaction-retention',
+  'early-compaction',
   'auth-token',
   'snapshot-role',
   'partial-ranges',

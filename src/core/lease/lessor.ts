@@ -62,8 +62,16 @@ export interface LessorTotals {
   expired: number;
 }
 
+/** A user, and how many leases that user has been granted and still holds. */
+interface Owner {
+  readonly name: string;
+  leases: number;
+}
+
 interface Lease {
   readonly id: bigint;
+  /** Not stored, so unknown for a lease from the table. It only serves decisions before a proposal. */
+  owner: Owner | undefined;
   readonly ttlSeconds: number;
   /** The last checkpoint that was applied; 0 if it is cleared. */
   remainingTtlSeconds: number;
@@ -92,6 +100,7 @@ export class Lessor {
   readonly #table: LeaseTable;
   readonly #keys: LeaseKeys;
   readonly #leases = new Map<bigint, Lease>();
+  readonly #owners = new Map<string, Owner>();
   /** On the primary: every lease, at its expiry or, once its revoke is under way, when to try again. Else empty. */
   readonly #expiries = new DeadlineHeap<Lease>({
     get: (lease) => lease.expirySlot,
@@ -130,10 +139,16 @@ export class Lessor {
     return this.#leases.has(id);
   }
 
+  /** Counts only the leases that were granted since load(). */
+  leasesOf(username: string): number {
+    return this.#owners.get(username)?.leases ?? 0;
+  }
+
   /** Replaces everything by the rows of the lease table, at start or after a snapshot; not primary afterwards. */
   load(rows: Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>): void {
     this.demote();
     this.#leases.clear();
+    this.#owners.clear();
     this.#idChecksum = 0;
     for (const { key, value } of rows) {
       const { ID: id, TTL: ttlSeconds, remainingTTL: remainingTtlSeconds } = decodeLease(value);
@@ -144,11 +159,16 @@ export class Lessor {
   }
 
   /** Returns the granted TTL in seconds. Throws LeaseTTLTooLarge, LeaseExist; LeaseNotFound for id 0. */
-  grant(id: bigint, ttlSeconds: number, nowMs: number): number {
+  grant(id: bigint, ttlSeconds: number, nowMs: number, username = ''): number {
     if (id === 0n) throw etcdError('LeaseNotFound');
     if (ttlSeconds > TTL_SECONDS_MAX) throw etcdError('LeaseTTLTooLarge');
     if (this.#leases.has(id)) throw etcdError('LeaseExist');
     const lease = this.#newLease(id, ttlSeconds, 0);
+    if (username !== '') {
+      lease.owner = this.#owners.get(username) ?? { name: username, leases: 0 };
+      lease.owner.leases++;
+      this.#owners.set(username, lease.owner);
+    }
     this.#leases.set(id, lease);
     this.#idChecksum ^= checksumOf(id);
     this.#table.put(id, encodeRecord(lease));
@@ -170,6 +190,7 @@ export class Lessor {
   end(id: bigint): void {
     const lease = must(this.#leases.get(id), 'lease that ends');
     this.#leases.delete(id);
+    if (lease.owner !== undefined && --lease.owner.leases === 0) this.#owners.delete(lease.owner.name);
     this.#idChecksum ^= checksumOf(id);
     this.#expiries.delete(lease);
     this.#checkpoints.delete(lease);
@@ -332,6 +353,7 @@ export class Lessor {
   #newLease(id: bigint, ttlSeconds: number, remainingTtlSeconds: number): Lease {
     return {
       id,
+      owner: undefined,
       ttlSeconds: Math.max(ttlSeconds, this.#options.ttlSecondsMin),
       remainingTtlSeconds,
       checkpointing: false,

@@ -112,6 +112,13 @@ export interface QuotaUsage {
   readonly complete: boolean;
 }
 
+export interface TenantCount {
+  /** The prefix of a --tenant-quota. */
+  readonly prefix: string;
+  readonly count: number;
+  readonly max: number;
+}
+
 export interface UsageReport {
   /** The active alarms, such as NOSPACE. Members of earlier releases do not report them. */
   readonly alarms?: readonly string[];
@@ -130,7 +137,9 @@ export interface UsageReport {
   readonly busiestKeys: readonly BusyKeyUsage[];
   /** The remaining fields are present for a running member. */
   readonly quotas?: readonly QuotaUsage[];
-  /** Settings that probably do not do what was intended, such as a quota that covers no key. */
+  /** Absent if no --tenant-quota lies within the query's prefix. */
+  readonly tenants?: readonly TenantCount[];
+  /** Prefixes that cause a shortage of space, and settings that probably do not do what was intended. */
   readonly warnings?: readonly string[];
   /** What counts against the store's quota, and that quota if there is one. */
   readonly database?: { readonly usedBytes: number; readonly quotaBytes?: number };

@@ -1,3 +1,4 @@
+import { compareBytes, startsWithBytes } from '../base/bytes.ts';
 import type { Scan } from './scan.ts';
 
 /** A sum that also reports how much it grew recently: in the current window and the one before. */
@@ -62,6 +63,11 @@ export class Account {
     return this.liveBytes + this.historyBytes;
   }
 
+  /** The history that the writes since the account was opened have produced, whether it is compacted or not. */
+  get replacedBytes(): number {
+    return this.writtenBytes.total - this.growthBytes.total;
+  }
+
   get isComplete(): boolean {
     return this.scan.isDone;
   }
@@ -105,4 +111,14 @@ export class Account {
     this.writtenBytes.nextWindow();
     this.growthBytes.nextWindow();
   }
+}
+
+/** Without the accounts that lie inside another one, so that no key counts twice. */
+export function outermost(accounts: readonly Account[]): Account[] {
+  const kept: Account[] = [];
+  for (const account of accounts.toSorted((a, b) => compareBytes(a.prefix, b.prefix))) {
+    const last = kept.at(-1);
+    if (last === undefined || !startsWithBytes(account.prefix, last.prefix)) kept.push(account);
+  }
+  return kept;
 }

@@ -16,11 +16,11 @@ export function* scanGrouping({ tree }: Ledger, store: MvccStore, query: UsageQu
   const scope = keyOfText(query.prefix);
   const { etcdPrefixes = [], detect = false } = query;
   const own = tree.grouping;
-  const roots =
-    etcdPrefixes.length > 0
-      ? etcdPrefixes.map(rootOfPrefix)
-      : [...own.roots, ...(detect ? yield* detectRoots(tree, store, scope) : [])];
-  const wanted = new Grouping(roots, scope);
+  const detected = detect && etcdPrefixes.length === 0 ? yield* detectRoots(tree, store, scope) : [];
+  // A tenant's objects stay grouped under their tenant.
+  const others = detected.filter((root) => own.tenantOf(root) === undefined);
+  const roots = etcdPrefixes.length > 0 ? etcdPrefixes.map(rootOfPrefix) : [...own.roots, ...others];
+  const wanted = new Grouping(roots, scope, own.tenantParents);
   const isGroupedAlike = roots.every((root) => own.hasRoot(root)) && own.roots.every((root) => wanted.hasRoot(root));
   const firstLevel = [...(tree.root.children?.values() ?? [])];
   const isCounted = scope.length === 0 || firstLevel.some(({ prefix }) => startsWithBytes(prefix, scope));

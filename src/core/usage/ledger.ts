@@ -10,11 +10,14 @@ import { Account, type VersionPosition } from './account.ts';
 import { AccountTree, type TreeLimits } from './account-tree.ts';
 import { Grouping } from './grouping.ts';
 import { Scan } from './scan.ts';
+import { Tenants, TENANTS_MAX } from './tenants.ts';
 import { BusiestKeys, LargestKeys } from './top-keys.ts';
 
 export interface LedgerLimits extends TreeLimits {
   readonly largestKeysMax: number;
   readonly busiestKeysMax: number;
+  /** Per parent prefix. */
+  readonly tenantsMax: number;
 }
 
 export const LEDGER_LIMITS: LedgerLimits = {
@@ -23,6 +26,7 @@ export const LEDGER_LIMITS: LedgerLimits = {
   sampleBytes: 64 * 1024,
   largestKeysMax: 512,
   busiestKeysMax: 2048,
+  tenantsMax: TENANTS_MAX,
 };
 
 export interface LedgerOptions {
@@ -30,6 +34,8 @@ export interface LedgerOptions {
   readonly grouping?: Grouping;
   /** Any prefixes that must always have an account, outside the tree. */
   readonly pinned?: readonly Uint8Array[];
+  /** Prefixes whose children must each have an account, outside the tree. */
+  readonly tenantParents?: readonly Uint8Array[];
   /** For a store that is not written to: counts the updates in its history. */
   readonly countsStoredUpdates?: boolean;
   readonly limits?: LedgerLimits;
@@ -39,6 +45,8 @@ export class Ledger implements Omit<StoreObserver, 'reset'> {
   readonly tree: AccountTree;
   /** In the order of LedgerOptions.pinned. Each has its own scan, so that it does not wait for that of the store. */
   readonly pinned: readonly Account[];
+  /** In the order of LedgerOptions.tenantParents. */
+  readonly tenants: readonly Tenants[];
   readonly largest: LargestKeys;
   readonly busiest: BusiestKeys;
   readonly #countsStoredUpdates: boolean;
@@ -50,11 +58,13 @@ export class Ledger implements Omit<StoreObserver, 'reset'> {
   constructor({
     grouping = new Grouping(),
     pinned = [],
+    tenantParents = [],
     countsStoredUpdates = false,
     limits = LEDGER_LIMITS,
   }: LedgerOptions = {}) {
     this.tree = new AccountTree(limits, grouping);
     this.pinned = pinned.map((prefix) => new Account(prefix, undefined, new Scan(prefix)));
+    this.tenants = tenantParents.map((parent) => new Tenants(parent, limits.tenantsMax));
     this.largest = new LargestKeys(limits.largestKeysMax);
     this.busiest = new BusiestKeys(limits.busiestKeysMax);
     this.#countsStoredUpdates = countsStoredUpdates;
@@ -68,7 +78,12 @@ export class Ledger implements Omit<StoreObserver, 'reset'> {
 
   /** Whether step() has work to do. */
   get isScanning(): boolean {
-    return !this.isSurveyed || this.tree.recounts.size > 0 || this.pinned.some(({ isComplete }) => !isComplete);
+    return (
+      !this.isSurveyed ||
+      this.tree.recounts.size > 0 ||
+      this.pinned.some(({ isComplete }) => !isComplete) ||
+      this.tenants.some(({ total, recounts }) => !total.isComplete || recounts.size > 0)
+    );
   }
 
   /**
@@ -85,7 +100,8 @@ export class Ledger implements Omit<StoreObserver, 'reset'> {
 
   /** Advances one scan by up to `rowsMax` versions. `reader` must show every change that the ledger has received. */
   step(reader: ScanReader, rowsMax: number): void {
-    const counted = [...this.pinned, ...this.tree.recounts].filter(({ isComplete }) => !isComplete);
+    const ofTenants = this.tenants.flatMap(({ total, recounts }) => [total, ...recounts]);
+    const counted = [...this.pinned, ...ofTenants, ...this.tree.recounts].filter(({ isComplete }) => !isComplete);
     const scans = counted.length + (this.isSurveyed ? 0 : 1);
     if (scans === 0) return;
     const account = counted[this.#steps++ % scans];
@@ -97,11 +113,15 @@ export class Ledger implements Omit<StoreObserver, 'reset'> {
       return;
     }
     const { scan, parent } = account;
+    const family = this.tenants.find(({ total }) => total === account);
     scan.step(reader, rowsMax, (key, _row, { valueBytes }, isLive) => {
-      if (parent === undefined) account.found(key.length + valueBytes, isLive);
+      if (family !== undefined) family.found(key, key.length + valueBytes, isLive);
+      else if (parent === undefined) account.found(key.length + valueBytes, isLive);
       else this.#foundInTree(scan, account, key, key.length + valueBytes, isLive);
     });
-    if (scan.isDone) this.tree.recounts.delete(account);
+    if (!scan.isDone) return;
+    this.tree.recounts.delete(account);
+    for (const tenants of this.tenants) tenants.counted(account);
   }
 
   /** Begins the next window of the rates. */
@@ -126,6 +146,7 @@ export class Ledger implements Omit<StoreObserver, 'reset'> {
     const key = histUserKey(histRow);
     const bytes = key.length + valueBytes;
     for (const account of this.pinned) if (startsWithBytes(key, account.prefix)) account.compacted(histRow, bytes);
+    for (const tenants of this.tenants) tenants.compacted(key, histRow, bytes);
     const { tree } = this;
     for (let account: Account | undefined = tree.root; account !== undefined; account = tree.child(account, key)) {
       account.compacted(histRow, bytes);
@@ -138,6 +159,7 @@ export class Ledger implements Omit<StoreObserver, 'reset'> {
     for (const account of this.pinned) {
       if (startsWithBytes(key, account.prefix)) account.wrote(key, bytesBefore, bytesAfter);
     }
+    for (const tenants of this.tenants) tenants.wrote(key, bytesBefore, bytesAfter);
     for (let account: Account | undefined = this.tree.root; account !== undefined;) {
       account.wrote(key, bytesBefore, bytesAfter);
       if (put !== undefined) account.lastPut = put;

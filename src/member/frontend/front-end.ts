@@ -38,6 +38,7 @@ import { KeyQueue } from '#server/api/key-queue.ts';
 import { KvApi } from '#server/api/kv-api.ts';
 import { LockApi } from '#server/api/lock-api.ts';
 import type { MaintenanceApi } from '#server/api/maintenance-api.ts';
+import { EarlyCompactor } from '#server/usage/early-compactor.ts';
 import { PrefixQuotas } from '#server/usage/prefix-quotas.ts';
 import { UsageMonitor } from '#server/usage/usage-monitor.ts';
 import { collectUsageMetrics } from '../wiring/metrics/usage-metrics.ts';
@@ -82,6 +83,7 @@ export class FrontEnd {
   readonly usage: UsageMonitor;
   readonly calls: GrpcMetrics;
   readonly reads: Pick<KvApi, 'admission' | 'measuredReads'>;
+  readonly #earlyCompactor: EarlyCompactor | undefined;
   readonly #health = new HealthStatus();
   readonly #member: LocalMember;
   #isStopping = false;
@@ -99,6 +101,7 @@ export class FrontEnd {
     this.#member = member;
     shareWithWatches(pool, member.hub, member.server.limits);
     this.usage = new UsageMonitor(member.server, config.prefixQuotas, config.kubernetesPrefixes);
+    this.#earlyCompactor = config.earlyCompaction ? startEarlyCompactor(deps, this.usage) : undefined;
     const kv = makeKv(deps, makeQuotas(deps, this.usage));
     this.reads = kv;
     const source = new ServerHealth(member.server, kv, () => member.status());
@@ -208,6 +211,7 @@ export class FrontEnd {
     this.#queue.stop();
     this.#gateway?.stop();
     this.usage.stop();
+    this.#earlyCompactor?.stop();
     void this.#dashboard?.then(({ close }) => close(), ignore);
     await Promise.all([this.#transport.stop(graceMs), this.#http.stop(graceMs)]);
   }
@@ -234,12 +238,22 @@ function accessOptions({ config, member }: FrontEndDeps): AccessOptions {
 
 /** Also registers the metrics of usage and quotas. Returns undefined if no quota is set. */
 function makeQuotas({ config, member, registry }: FrontEndDeps, usage: UsageMonitor): PrefixQuotas | undefined {
-  const { prefixes, resourceType } = config.prefixQuotas;
-  const quotas = prefixes.length > 0 || resourceType !== undefined ? new PrefixQuotas(member.server, usage) : undefined;
+  const { prefixes, tenants, resourceType } = config.prefixQuotas;
+  const hasQuotas = prefixes.length + tenants.length > 0 || resourceType !== undefined;
+  const quotas = hasQuotas ? new PrefixQuotas(member.server, usage) : undefined;
   const hasNarrowerAccess = config.listenMetricsUrls.length > 0 || config.clientTls?.requiresCertificate === true;
   const areKeysProtected = (): boolean => hasNarrowerAccess || member.server.auth.enabled;
-  collectUsageMetrics(registry, { usage, quotas, areKeysProtected });
+  collectUsageMetrics(registry, { usage, quotas, namesTenants: config.tenantMetrics, areKeysProtected });
   return quotas;
+}
+
+function startEarlyCompactor({ member, registry }: FrontEndDeps, usage: UsageMonitor): EarlyCompactor {
+  const compactor = new EarlyCompactor(member.server, usage);
+  registry
+    .counter('quorate_early_compactions_total', 'Compactions that this member proposed for lack of space.')
+    .collect(() => compactor.compactions);
+  compactor.start();
+  return compactor;
 }
 
 function makeDispatcher(

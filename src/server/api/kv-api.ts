@@ -22,7 +22,7 @@ import type { Caller } from '../callers/caller.ts';
 import type { Compactor } from '../state/compactor.ts';
 import type { Server, ServerCore } from '../core.ts';
 import { type MemoryPool, READ_BYTES_MAX } from '../callers/memory-pool.ts';
-import type { PrefixQuotas } from '../usage/prefix-quotas.ts';
+import type { PrefixQuotas, PuttingProposal } from '../usage/prefix-quotas.ts';
 import { awaitGate, earlyOffloadKeys, readInWorker } from './worker-ranges.ts';
 import { isChunkable, openChunkedRange, type ChunkedMessage } from './chunked-range.ts';
 import { ReadAdmission, RESPONSE_TOO_LARGE } from './read-admission.ts';
@@ -132,11 +132,12 @@ export class KvApi {
   }
 
   #put(caller: Caller, put: Proposal<'put'>): Promise<PutResponseInit> {
-    this.#requireSpace(putCost(put.request));
+    const cost = putCost(put.request);
+    this.#requireSpaceEarly(cost);
     validatePut(put.request);
     return this.#writeMemory.run(caller, put, () => {
       const propose = (): Promise<PutResponseInit> => this.#core.propose(caller, put);
-      return this.#deps.quotas?.admit(caller, put, propose) ?? propose();
+      return this.#withinQuotas(caller, put, cost, propose);
     });
   }
 
@@ -154,13 +155,12 @@ export class KvApi {
     const { request } = txn;
     const cost = txnCost(request);
     const isMark = cost > 0 && this.#deps.limits.autoDisarm && isCompactionMark(request);
-    if (cost > 0 && !isMark) this.#requireSpace(cost);
+    if (cost > 0 && !isMark) this.#requireSpaceEarly(cost);
     validateTxn(request, this.#deps.limits.txnOpsMax);
-    const quotas = isMark ? undefined : this.#deps.quotas;
     return this.#writeMemory.run(caller, txn, (memory) => {
       const propose = (): Promise<Responses['txn']> => this.#core.propose(caller, txn, memory);
       if (isMark && this.#isShortOfSpace()) return this.#proposeMark(propose);
-      return quotas?.admit(caller, txn, propose) ?? propose();
+      return isMark || cost === 0 ? propose() : this.#withinQuotas(caller, txn, cost, propose);
     });
   }
 
@@ -356,6 +356,20 @@ export class KvApi {
         : undefined,
     );
     return { segments: builder.finish(), ...read };
+  }
+
+  /** With prefix quotas, the space is checked after them, so that a request that they reject raises no alarm. */
+  #requireSpaceEarly(costBytes: number): void {
+    if (this.#deps.quotas === undefined || this.#isShortOfSpace()) this.#requireSpace(costBytes);
+  }
+
+  #withinQuotas<T>(caller: Caller, write: PuttingProposal, costBytes: number, propose: () => Promise<T>): Promise<T> {
+    const { quotas } = this.#deps;
+    if (quotas === undefined) return propose();
+    return quotas.admit(caller, write, () => {
+      this.#requireSpace(costBytes);
+      return propose();
+    });
   }
 
   #requireSpace(costBytes: number): void {

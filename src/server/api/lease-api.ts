@@ -2,7 +2,7 @@
 import { composed, received } from '#core/apply/proposal.ts';
 import { authorizeLeaseRead, authorizeLeaseWrite } from '#core/apply/authorize.ts';
 import { LEASE_COST_BYTES } from '#core/apply/quota-cost.ts';
-import { NOBODY, type AuthInfo } from '#core/auth/auth-info.ts';
+import { NOBODY, ROOT, type AuthInfo } from '#core/auth/auth-info.ts';
 import { Code, diskStalled, etcdError, EtcdError, isEtcdError } from '#core/base/etcd-error.ts';
 import {
   encodeLeaseGrantRequest,
@@ -17,6 +17,7 @@ import {
   type LeaseTimeToLiveResponseInit,
 } from '#core/gen/rpc.ts';
 import { TTL_SECONDS_MAX } from '#core/lease/lessor.ts';
+import { causesShortage } from '#core/usage/shortage.ts';
 import type { Caller } from '../callers/caller.ts';
 import { LimitError } from '../callers/refusals.ts';
 import type { Server, ServerCore } from '../core.ts';
@@ -53,6 +54,8 @@ export type LeaseApiDeps = Pick<
 export class LeaseApi {
   readonly #core: ServerCore;
   readonly #deps: LeaseApiDeps;
+  /** By user: the grants that are proposed and not applied yet. */
+  readonly #pendingGrants = new Map<string, number>();
   readonly #renewalSlots = new RenewalSlots();
 
   constructor(deps: LeaseApiDeps) {
@@ -61,7 +64,8 @@ export class LeaseApi {
   }
 
   async grant(caller: Caller, request: LeaseGrantRequest): Promise<LeaseGrantResponseInit> {
-    await this.#deps.authenticator.requireUser(caller);
+    const { username } = await this.#deps.authenticator.permit(caller, (auth, who) => auth.checkUser(who));
+    if (this.#holdsTooMany(username)) throw new LimitError('leases', etcdError('TooManyRequests'));
     if (!this.#core.hasRoom(LEASE_COST_BYTES)) {
       void this.#core.raiseNoSpace();
       throw etcdError('NoSpace');
@@ -71,7 +75,31 @@ export class LeaseApi {
     if (lessor.size >= limits.leasesMax) throw new LimitError('leases', etcdError('TooManyRequests'));
     let ID = request.ID;
     while (ID === 0n || (request.ID === 0n && lessor.has(ID))) ID = requestIds.nextLeaseId();
-    return this.#core.propose(caller, received('leaseGrant', encodeLeaseGrantRequest({ ID, TTL: request.TTL })));
+    const proposal = received('leaseGrant', encodeLeaseGrantRequest({ ID, TTL: request.TTL }));
+    if (username === '') return this.#core.propose(caller, proposal);
+    this.#countPending(username, 1);
+    try {
+      return await this.#core.propose(caller, proposal);
+    } finally {
+      this.#countPending(username, -1);
+    }
+  }
+
+  /** Whether the user would cause a shortage of leases or of space, and so take the last ones from other users. */
+  #holdsTooMany(username: string): boolean {
+    const { auth, lessor, limits } = this.#deps;
+    if (username === '' || auth.hasRole(username, ROOT)) return false;
+    const pending = this.#pendingGrants.get(username) ?? 0;
+    const held = lessor.leasesOf(username) + pending;
+    if (causesShortage(held, limits.leasesMax - lessor.size - pending, limits.leasesMax)) return true;
+    const { freeBytes, totalBytes } = this.#core.space();
+    return freeBytes > 0 && causesShortage(held * LEASE_COST_BYTES, freeBytes, totalBytes);
+  }
+
+  #countPending(username: string, change: number): void {
+    const pending = (this.#pendingGrants.get(username) ?? 0) + change;
+    if (pending === 0) this.#pendingGrants.delete(username);
+    else this.#pendingGrants.set(username, pending);
   }
 
   /** Needs WRITE on the keys that are attached. */

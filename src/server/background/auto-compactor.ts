@@ -5,19 +5,27 @@ import { goDuration } from '#core/base/go-duration.ts';
 import { encodeCompactionRequest } from '#core/gen/rpc.ts';
 import type { LogFields } from '#core/ports/logger.ts';
 import { compactionSchedule, type AutoCompaction, type CompactionSchedule } from './compaction-schedule.ts';
-import type { Server, ServerCore } from '../core.ts';
+import type { Server } from '../core.ts';
 
 export type AutoCompactorDeps = Pick<Server, 'core' | 'clock' | 'logger' | 'node' | 'store'>;
 
+/** Resolves once the revision is compacted, by this call or an earlier one. Rejects if another member leads by then. */
+export async function compactAsLeader({ core, node }: Pick<Server, 'core' | 'node'>, revision: number): Promise<void> {
+  try {
+    const compaction = encodeCompactionRequest({ revision, physical: false });
+    await core.proposeInternal(received('compaction', compaction), node.term);
+  } catch (error) {
+    if (!isEtcdError(error, 'Compacted')) throw error;
+  }
+}
+
 export class AutoCompactor {
-  readonly #core: ServerCore;
   readonly #deps: AutoCompactorDeps;
   readonly #wanted: AutoCompaction;
   #cancel: (() => void) | undefined;
   #isStopped = false;
 
   constructor(deps: AutoCompactorDeps, wanted: AutoCompaction) {
-    this.#core = deps.core;
     this.#deps = deps;
     this.#wanted = wanted;
   }
@@ -49,20 +57,17 @@ export class AutoCompactor {
 
   /** Returns whether the revision is now compacted, by this call or earlier by a client. */
   async #compact(revision: number, retryMs: number): Promise<boolean> {
-    const { clock, logger, node } = this.#deps;
+    const { clock, logger } = this.#deps;
     const { mode } = this.#wanted;
     const fields = { revision, ...this.#retention() };
     const startMs = clock.monotonicMs();
     logger.info(`starting auto ${mode} compaction`, fields);
     try {
-      const compaction = encodeCompactionRequest({ revision, physical: false });
-      await this.#core.proposeInternal(received('compaction', compaction), node.term);
+      await compactAsLeader(this.#deps, revision);
     } catch (error) {
-      if (!isEtcdError(error, 'Compacted')) {
-        const retry = { 'retry-interval': goDuration(retryMs), error: String(error) };
-        logger.warn(`failed auto ${mode} compaction`, { ...fields, ...retry });
-        return false;
-      }
+      const retry = { 'retry-interval': goDuration(retryMs), error: String(error) };
+      logger.warn(`failed auto ${mode} compaction`, { ...fields, ...retry });
+      return false;
     }
     logger.info(`completed auto ${mode} compaction`, { ...fields, took: goDuration(clock.monotonicMs() - startMs) });
     return true;

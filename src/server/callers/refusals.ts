@@ -18,7 +18,7 @@ const MESSAGES = {
   'pending-requests': 'refused a request because too many of its kind are pending',
   watches: 'refused a watch because the watches or their keys exceed the limit',
   leases:
-    'refused a lease because the leases have reached their limit: revoke unused ones, or raise the memory limit ' +
+    'refused a lease because the leases, or its user\'s share of them, have reached their limit: revoke unused ones, or raise the memory limit ' +
     "(the container's, or systemd's MemoryMax), which allows up to 1,000,000",
   'slow-snapshot': 'ended a snapshot because its client stopped reading',
 } as const;

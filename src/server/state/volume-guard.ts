@@ -47,7 +47,7 @@ const LISTING_SHARE = 1 / 50;
 const LISTING_PAUSE_MS_MAX = 1000;
 /** The space that a commit needs: a minimum, plus a factor per written byte for the pages it touches. */
 const COMMIT_BYTES_MIN = 256 * 1024;
-const COMMIT_FACTOR = 2;
+export const COMMIT_FACTOR = 2;
 /** Approximate disk bytes per request byte: in the WAL, and in the database. */
 const WRITE_FACTOR = 1 + COMMIT_FACTOR;
 /** Deleting a key adds three rows to the write buffer: a fixed overhead, plus the key in each row. */

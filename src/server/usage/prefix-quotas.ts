@@ -1,21 +1,26 @@
 /**
- * Rejects a request that would create a key under an exhausted prefix quota. The member that receives the request
- * decides before it proposes, so applying stays the same on all members, and concurrent requests may overshoot a limit.
+ * Rejects a request that would create a key under an exhausted prefix quota, and the puts of a limited prefix that
+ * causes a shortage of space. The member that receives the request decides before it proposes, so applying stays the
+ * same on all members, and concurrent requests may overshoot a limit.
  */
 import { authorize } from '#core/apply/authorize.ts';
 import type { Proposal } from '#core/apply/proposal.ts';
 import { rangeOf } from '#core/apply/range-of.ts';
 import { takenOps } from '#core/apply/write-footprint.ts';
-import { EMPTY, prefixEnd } from '#core/base/bytes.ts';
-import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import { EMPTY, prefixEnd, toBinaryString } from '#core/base/bytes.ts';
+import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import { keyText } from '#core/base/key-text.ts';
-import type { PutRequest, RequestOp, TxnRequest } from '#core/gen/rpc.ts';
+import type { PutRequest, TxnRequest } from '#core/gen/rpc.ts';
 import { POINTERS } from '#core/mvcc/key-index.ts';
 import { WorkJob } from '#core/ports/job.ts';
+import type { LogFields } from '#core/ports/logger.ts';
 import { EXEMPT_KEYS_MAX, ExemptKeys } from '#core/usage/exempt-keys.ts';
-import { exhaustedQuota, type Quota } from '#core/usage/quota.ts';
+import { closedTenants, exhaustedQuota, type Quota } from '#core/usage/quota.ts';
+import type { Excess } from '#core/usage/shortage.ts';
+import { TENANT_NAME_BYTES_MAX, Tenants } from '#core/usage/tenants.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
+import { ShortageGuard } from './shortage-guard.ts';
 import type { UsageMonitor } from './usage-monitor.ts';
 
 const LOG_INTERVAL_MS = 60_000;
@@ -24,26 +29,33 @@ export type PrefixQuotasDeps = Pick<Server, 'authenticator' | 'clock' | 'core' |
 export type PuttingProposal = Proposal<'put'> | Proposal<'txn'>;
 
 export class PrefixQuotas {
-  /** Requests rejected so far. */
+  /** Requests rejected so far: at a limit, and in a shortage. */
   rejections = 0;
+  shortageRejections = 0;
   readonly #deps: PrefixQuotasDeps;
   readonly #usage: Pick<UsageMonitor, 'ledger' | 'quotas'>;
   readonly #exempt: ExemptKeys;
-  /** By exempt prefix: settles when its last create has ended. */
-  readonly #exemptCreates = new Map<Uint8Array, Promise<unknown>>();
-  #loggedMs = -Infinity;
+  readonly #shortage: ShortageGuard;
+  readonly #exemptCreates: Queues = new Map();
+  readonly #suspectWrites: Queues = new Map();
+  /** By message. */
+  readonly #loggedMs = new Map<string, number>();
 
   constructor(deps: PrefixQuotasDeps, usage: Pick<UsageMonitor, 'ledger' | 'quotas'>) {
     this.#deps = deps;
     this.#usage = usage;
-    this.#exempt = new ExemptKeys(usage.ledger.tree.grouping.roots, usage.quotas.prefixes);
+    this.#exempt = new ExemptKeys(usage.ledger.tree.grouping, usage.quotas.prefixes);
+    this.#shortage = new ShortageGuard(deps, usage, this.#exempt);
   }
 
   /** Calls `propose` unless a quota rejects the request. */
   admit<T>(caller: Caller, proposal: PuttingProposal, propose: () => Promise<T>): Promise<T> {
+    const puts = proposal.kind === 'put' ? [proposal.request] : possiblePuts(proposal.request);
+    if (puts.length === 0) return propose();
+    const costBytes = this.#shortage.costOf(puts);
     const isSuspect =
-      proposal.kind === 'put' ? this.#violated(proposal.request) !== undefined : this.#mayViolate(proposal.request);
-    return isSuspect ? this.#judge(caller, proposal, propose) : propose();
+      this.#shortage.suspect(puts, costBytes) !== undefined || puts.some((put) => this.#violated(put) !== undefined);
+    return isSuspect ? this.#judge(caller, proposal, propose) : this.#shortage.track(costBytes, propose);
   }
 
   async #judge<T>(caller: Caller, proposal: PuttingProposal, propose: () => Promise<T>): Promise<T> {
@@ -53,42 +65,51 @@ export class PrefixQuotas {
     // The verdict reveals whether keys exist and whether comparisons hold.
     await authenticator.permit(caller, (auth, user) => authorize(auth, store, user, proposal));
     const puts = proposal.kind === 'put' ? [proposal.request] : await this.#executedPuts(proposal.request);
+    const proposeIfSpace = (): Promise<T> => this.#unlessShortage(caller, puts, propose);
     for (const put of puts) {
       const quota = this.#violated(put);
       if (quota === undefined) continue;
+      if (quota instanceof Tenants) throw this.#noAccount(quota);
       // kube-apiserver writes one key per txn. Several could exceed the bound on exempt keys.
-      const prefix = puts.length === 1 ? this.#exempt.prefixOf(put.key, put.value) : undefined;
+      const prefix = puts.length === 1 && quota.limit > 0 ? this.#exempt.prefixOf(put.key, put.value) : undefined;
       if (prefix === undefined) throw this.#rejection(quota);
-      return this.#createExempt(prefix, quota, propose);
+      return this.#createExempt(prefix, quota, proposeIfSpace);
     }
-    return propose();
+    return proposeIfSpace();
   }
 
   /** One at a time, so that each create counts those before it. */
   #createExempt<T>(prefix: Uint8Array, quota: Quota, propose: () => Promise<T>): Promise<T> {
     const { jobs, store } = this.#deps;
-    const create = async (): Promise<T> => {
+    return oneAtATime(this.#exemptCreates, prefix, async () => {
       const range = { ...rangeOf(prefix, prefixEnd(prefix) ?? EMPTY), countOnly: true };
       if ((await jobs.run(store.rangeJob(range))).count >= EXEMPT_KEYS_MAX) throw this.#rejection(quota);
       return propose();
-    };
-    const created = this.#exemptCreates.get(prefix)?.then(create, create) ?? create();
-    this.#exemptCreates.set(prefix, created);
-    return created;
+    });
   }
 
-  #violated({ key, ignoreValue, ignoreLease }: PutRequest): Quota | undefined {
+  /** A prefix that may cause a shortage writes one request at a time, so that no verdict rests on an estimate. */
+  #unlessShortage<T>(caller: Caller, puts: readonly PutRequest[], propose: () => Promise<T>): Promise<T> {
+    const { clock, core } = this.#deps;
+    const costBytes = this.#shortage.costOf(puts);
+    const prefix = this.#shortage.suspect(puts, costBytes);
+    if (prefix === undefined) return this.#shortage.track(costBytes, propose);
+    const deadlineMs = core.requestDeadlineMs();
+    return oneAtATime(this.#suspectWrites, prefix, () => {
+      if (caller.cancelled || clock.monotonicMs() >= deadlineMs) throw etcdError('Timeout');
+      const excess = this.#shortage.judge(puts, costBytes);
+      if (excess !== undefined) throw this.#shortageRejection(excess);
+      return this.#shortage.track(costBytes, propose);
+    });
+  }
+
+  /** What the put would exceed by creating its key: a quota, or the number of tenants. */
+  #violated({ key, ignoreValue, ignoreLease }: PutRequest): Quota | Tenants | undefined {
     // Such a put fails instead of creating a key.
     if (ignoreValue || ignoreLease) return undefined;
-    const quota = exhaustedQuota(this.#usage.quotas, this.#usage.ledger, key);
+    const { ledger, quotas } = this.#usage;
+    const quota = closedTenants(ledger, key) ?? exhaustedQuota(quotas, ledger, key);
     return quota !== undefined && POINTERS.find(this.#deps.store.reader, key) === undefined ? quota : undefined;
-  }
-
-  /** Considers all branches. */
-  #mayViolate({ success, failure }: TxnRequest): boolean {
-    const isSuspect = ({ requestPut: put, requestTxn: txn }: RequestOp): boolean =>
-      put === undefined ? txn !== undefined && this.#mayViolate(txn) : this.#violated(put) !== undefined;
-    return success.some(isSuspect) || failure.some(isSuspect);
   }
 
   /** The puts of the branches that the txn would take now. */
@@ -98,21 +119,73 @@ export class PrefixQuotas {
     return ops.flatMap(({ requestPut }) => requestPut ?? []);
   }
 
-  /**
-   * etcd's client does not retry FailedPrecondition, and kube-apiserver passes the text on to its own client.
-   * ResourceExhausted is the code of NOSPACE.
-   */
   #rejection({ prefix, source, used, unit, limit }: Quota): EtcdError {
-    const { clock, logger } = this.#deps;
     this.rejections++;
-    if (clock.monotonicMs() - this.#loggedMs >= LOG_INTERVAL_MS) {
-      this.#loggedMs = clock.monotonicMs();
-      logger.warn('prefix quota exceeded; rejecting new keys', { prefix: keyText(prefix), quota: source, used, unit });
-    }
-    return new EtcdError(
-      Code.FailedPrecondition,
-      `quorate: prefix quota exceeded: ${keyText(prefix)} holds ${used} ${unit} and its limit is ${limit} (${source}); ` +
+    this.#warn('prefix quota exceeded; rejecting new keys', { prefix: keyText(prefix), quota: source, used, unit });
+    return exceeded(
+      `${keyText(prefix)} holds ${used} ${unit} and its limit is ${limit} (${source}); ` +
         'delete keys under this prefix or raise the limit',
     );
+  }
+
+  #noAccount({ total, max }: Tenants): EtcdError {
+    const prefix = keyText(total.prefix);
+    this.rejections++;
+    this.#warn('too many tenants, or too long a name; rejecting a new tenant', { prefix, 'tenants-max': max });
+    return exceeded(
+      `${prefix} admits at most ${max} tenants, with names of at most ${TENANT_NAME_BYTES_MAX} bytes (--tenant-quota); ` +
+        'a deleted tenant counts until its history is compacted',
+    );
+  }
+
+  #shortageRejection({ prefix, bytes }: Excess): EtcdError {
+    this.shortageRejections++;
+    this.#warn('a prefix has nearly filled the store; rejecting its puts until a compaction', {
+      prefix: keyText(prefix),
+      'excess-bytes': bytes,
+      'free-bytes': this.#deps.core.space().freeBytes,
+    });
+    return exceeded(
+      `the store is nearly full, and ${keyText(prefix)} holds ${bytes} bytes of history and of values beyond its quota; ` +
+        'deletes still pass, and puts resume after a compaction',
+    );
+  }
+
+  #warn(message: string, fields: LogFields): void {
+    const { clock, logger } = this.#deps;
+    if (clock.monotonicMs() - (this.#loggedMs.get(message) ?? -Infinity) < LOG_INTERVAL_MS) return;
+    this.#loggedMs.set(message, clock.monotonicMs());
+    logger.warn(message, fields);
+  }
+}
+
+/**
+ * etcd's client does not retry FailedPrecondition, and kube-apiserver passes the text on to its own client.
+ * ResourceExhausted is the code of NOSPACE.
+ */
+function exceeded(detail: string): EtcdError {
+  return new EtcdError(Code.FailedPrecondition, `quorate: prefix quota exceeded: ${detail}`);
+}
+
+/** The puts of all branches. */
+function possiblePuts({ success, failure }: TxnRequest, puts: PutRequest[] = []): PutRequest[] {
+  for (const { requestPut, requestTxn } of [...success, ...failure]) {
+    if (requestPut !== undefined) puts.push(requestPut);
+    else if (requestTxn !== undefined) possiblePuts(requestTxn, puts);
+  }
+  return puts;
+}
+
+/** By prefix, as a binary string: settles when its last task has ended. */
+type Queues = Map<string, Promise<unknown>>;
+
+async function oneAtATime<T>(queues: Queues, prefix: Uint8Array, task: () => Promise<T>): Promise<T> {
+  const name = toBinaryString(prefix);
+  const result = queues.get(name)?.then(task, task) ?? task();
+  queues.set(name, result);
+  try {
+    return await result;
+  } finally {
+    if (queues.get(name) === result) queues.delete(name);
   }
 }

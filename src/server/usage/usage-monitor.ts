@@ -1,6 +1,7 @@
 /** Keeps the usage ledger of a running member: runs its scans in the background, times its rates and serves reports. */
 import { EMPTY, prefixEnd, startsWithBytes } from '#core/base/bytes.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
+import { humanSize } from '#core/base/human-size.ts';
 import { keyOfText, keyText } from '#core/base/key-text.ts';
 import type { KeyVersion } from '#core/mvcc/key-index.ts';
 import type { StoreObserver } from '#core/mvcc/observer.ts';
@@ -9,8 +10,9 @@ import { buildReport } from '#core/usage/build-report.ts';
 import { scanGrouping } from '#core/usage/drill-down.ts';
 import { Grouping, rootOfPrefix } from '#core/usage/grouping.ts';
 import { Ledger } from '#core/usage/ledger.ts';
-import { idleQuotas, notableQuotas, type QuotaSettings } from '#core/usage/quota.ts';
-import type { QuotaUsage, UsageQuery, UsageReport } from '#core/ports/usage-report.ts';
+import { idleQuotas, notableQuotas, tenantQuotas, usedShare, type Quota, type QuotaSettings } from '#core/usage/quota.ts';
+import { shortageCauses } from '#core/usage/shortage.ts';
+import type { QuotaUsage, TenantCount, UsageQuery, UsageReport } from '#core/ports/usage-report.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
 
@@ -37,6 +39,7 @@ export class UsageMonitor implements StoreObserver {
   readonly quotas: QuotaSettings;
   readonly #deps: UsageMonitorDeps;
   readonly #grouping: Grouping;
+  readonly #tenantParents: readonly Uint8Array[];
   readonly #loggedWarnings = new Set<string>();
   #ledger: Ledger;
   #requestedScans = 0;
@@ -49,7 +52,8 @@ export class UsageMonitor implements StoreObserver {
   #refilledMs = -Infinity;
 
   constructor(deps: UsageMonitorDeps, quotas: QuotaSettings, kubernetesPrefixes?: readonly string[]) {
-    this.#grouping = new Grouping(kubernetesPrefixes?.map(rootOfPrefix));
+    this.#tenantParents = quotas.tenants.map(({ prefix }) => keyOfText(prefix));
+    this.#grouping = new Grouping(kubernetesPrefixes?.map(rootOfPrefix), EMPTY, this.#tenantParents);
     this.#deps = deps;
     this.quotas = quotas;
     this.#ledger = this.#newLedger();
@@ -105,29 +109,48 @@ export class UsageMonitor implements StoreObserver {
     const grouping = await jobs.run(new WorkJob(scanGrouping(this.#ledger, store, query)));
     const ledger = grouping === undefined ? this.#ledger : await this.#scanOnRequest(caller, grouping);
     const windowSeconds = Math.round(Math.max(WINDOW_MS_MIN, clock.monotonicMs() - this.#windowsMs[0])) / 1000;
-    const quotas = this.quotaUsage(scope);
     const report = await jobs.run(new WorkJob(buildReport(ledger, store, query, windowSeconds, this.#ledger)));
     authenticator.checkFresh(who);
     const { quotaBytes } = limits;
     const database = { usedBytes: core.quotaUsedBytes(), ...(Number.isFinite(quotaBytes) && { quotaBytes }) };
-    const warnings = [...idleQuotas(this.quotas, this.#ledger, scope), ...this.#undeclared(ledger.tree.grouping)];
-    return { ...report, quotas, warnings, database };
+    const warnings = [
+      ...this.#shortages(scope),
+      ...new Set(idleQuotas(this.quotas, this.#ledger, scope)),
+      ...this.#undeclared(ledger.tree.grouping),
+    ];
+    const quotas = [...this.quotaUsage(scope), ...this.#tenantUsage(scope, report)];
+    const tenants = this.#tenantCounts(scope);
+    return { ...report, quotas, ...(tenants.length > 0 && { tenants }), warnings, database };
   }
 
   /** The quotas within `scope`, and the full ones that enclose it. */
   quotaUsage(scope = EMPTY): QuotaUsage[] {
-    return notableQuotas(this.quotas, this.#ledger)
-      .filter(
-        ({ prefix, used, limit }) =>
-          startsWithBytes(prefix, scope) || (used >= limit && startsWithBytes(scope, prefix)),
-      )
-      .map(({ prefix, unit, limit, used, isComplete }) => ({
-        prefix: keyText(prefix),
-        unit,
-        limit,
-        used,
-        complete: isComplete,
-      }));
+    return usageWithin(scope, notableQuotas(this.quotas, this.#ledger));
+  }
+
+  /** The quotas of the listed tenants, and of those that have used half of theirs. The fullest come first. */
+  #tenantUsage(scope: Uint8Array, { prefixes }: UsageReport): QuotaUsage[] {
+    const listed = new Set(prefixes.map(({ prefix }) => prefix));
+    return usageWithin(scope, tenantQuotas(this.quotas, this.#ledger))
+      .filter(({ prefix, used, limit }) => used >= limit / 2 || listed.has(prefix))
+      .sort((a, b) => usedShare(b) - usedShare(a));
+  }
+
+  #tenantCounts(scope: Uint8Array): TenantCount[] {
+    const counts = this.#ledger.tenants
+      .filter(({ total }) => startsWithBytes(total.prefix, scope))
+      .map(({ total, size, max }) => ({ prefix: keyText(total.prefix), count: size, max }));
+    return [...new Map(counts.map((count) => [count.prefix, count])).values()];
+  }
+
+  #shortages(scope: Uint8Array): string[] {
+    return shortageCauses(this.quotas, this.#ledger, this.#deps.core.space())
+      .filter(({ prefix }) => startsWithBytes(prefix, scope))
+      .map(
+        ({ prefix, bytes }) =>
+          `the store is nearly full, so ${keyText(prefix)} rejects puts until a compaction: it holds ` +
+          `${humanSize(bytes)} of history and of values beyond its quota`,
+      );
   }
 
   #undeclared({ roots }: Grouping): string[] {
@@ -150,6 +173,7 @@ export class UsageMonitor implements StoreObserver {
     return new Ledger({
       grouping: this.#grouping,
       pinned: this.quotas.prefixes.map(({ prefix }) => keyOfText(prefix)),
+      tenantParents: this.#tenantParents,
     });
   }
 
@@ -226,4 +250,18 @@ export class UsageMonitor implements StoreObserver {
     this.#logIdleQuotas();
     this.#scanIfNeeded();
   }
+}
+
+function usageWithin(scope: Uint8Array, quotas: readonly Quota[]): QuotaUsage[] {
+  return quotas
+    .filter(
+      ({ prefix, used, limit }) => startsWithBytes(prefix, scope) || (used >= limit && startsWithBytes(scope, prefix)),
+    )
+    .map(({ prefix, unit, limit, used, isComplete }) => ({
+      prefix: keyText(prefix),
+      unit,
+      limit,
+      used,
+      complete: isComplete,
+    }));
 }

@@ -39,6 +39,28 @@ export const OWN_OPTIONS = [
     help: 'Limits on the live bytes or keys under a prefix, as /registry/events/=1GiB or /jobs/=50000keys. A prefix at its limit accepts no new keys. Repeat the flag, or separate limits with commas (docs/emergencies.md).',
   },
   {
+    name: 'tenant-quota',
+    type: 'list',
+    default: '',
+    support: 'supported',
+    repeatable: true,
+    help: 'Like --prefix-quota, for each child of a prefix: /tenants/=1GiB limits /tenants/a/, /tenants/b/ and every later tenant. Usage is then grouped by tenant.',
+  },
+  {
+    name: 'tenant-metrics',
+    type: 'bool',
+    default: 'false',
+    support: 'supported',
+    help: 'Name each tenant of --tenant-quota in the metrics, which need no login.',
+  },
+  {
+    name: 'early-compaction',
+    type: 'bool',
+    default: 'false',
+    support: 'supported',
+    help: 'Let the leader compact before the retention has passed, when history nearly fills the store. It keeps at least the last five minutes.',
+  },
+  {
     name: 'kubernetes-prefix',
     type: 'list',
     words: true,

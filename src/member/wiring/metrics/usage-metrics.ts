@@ -3,8 +3,9 @@ import { keyText } from '#core/base/key-text.ts';
 import type { MetricRegistry } from '#adapters/observability/metric-registry.ts';
 import type { PrefixQuotas } from '#server/usage/prefix-quotas.ts';
 import type { UsageMonitor } from '#server/usage/usage-monitor.ts';
-import type { Account } from '#core/usage/account.ts';
+import { outermost, type Account } from '#core/usage/account.ts';
 import { figuresOf } from '#core/usage/build-report.ts';
+import { tenantQuotas, usedShare } from '#core/usage/quota.ts';
 
 const LABELS_MAX = 100;
 /** Once LABELS_MAX prefixes have a label, another one needs this size and twice that of the smallest, which it replaces. */
@@ -12,15 +13,19 @@ const REPLACING_BYTES_MIN = 1024 ** 2;
 /** Not a prefix, because every prefix ends with a slash. */
 const OTHER = 'other';
 
+type Rejections = Pick<PrefixQuotas, 'rejections' | 'shortageRejections'>;
+
 export interface UsageMetricsDeps {
-  readonly usage: Pick<UsageMonitor, 'ledger' | 'quotaUsage'>;
-  readonly quotas: Pick<PrefixQuotas, 'rejections'> | undefined;
-  /** Whether a reader of /metrics may be unable to read keys. Only Kubernetes resource types are named then. */
+  readonly usage: Pick<UsageMonitor, 'ledger' | 'quotas' | 'quotaUsage'>;
+  readonly quotas: Rejections | undefined;
+  /** Whether each tenant is named. */
+  readonly namesTenants: boolean;
+  /** Whether a reader of /metrics may be unable to read keys. Only configured prefixes and resource types are named then. */
   readonly areKeysProtected: () => boolean;
 }
 
 export function collectUsageMetrics(registry: MetricRegistry, deps: UsageMetricsDeps): void {
-  const { usage, quotas, areKeysProtected } = deps;
+  const { usage, quotas, namesTenants, areKeysProtected } = deps;
   const label = ['prefix'];
   const keys = registry.gauges('quorate_prefix_keys', 'Live keys under a prefix.', label);
   const live = registry.gauges('quorate_prefix_live_bytes', 'Bytes of the live keys and values under a prefix.', label);
@@ -34,25 +39,29 @@ export function collectUsageMetrics(registry: MetricRegistry, deps: UsageMetrics
     // Sizes that rise because they are being counted would look like growth.
     if (!root.isComplete) return;
     const mayBeNamed = ({ prefix, isComplete }: Account): boolean =>
-      isComplete && (grouping.isResourceType(prefix) || !areKeysProtected());
+      isComplete && (grouping.isResourceType(prefix) || (!areKeysProtected() && grouping.tenantOf(prefix) === undefined));
     updateLabelled(labelled, [...(root.children?.values() ?? [])].filter(mayBeNamed));
     const showSizes = (name: string, sizes: Pick<Account, 'keys' | 'liveBytes' | 'historyBytes'>): void => {
       keys.with(name).set(sizes.keys);
       live.with(name).set(sizes.liveBytes);
       history.with(name).set(sizes.historyBytes);
     };
-    for (const account of labelled) {
-      const name = keyText(account.prefix);
+    const { pinned, tenants } = usage.ledger;
+    const ofTenants = tenants.flatMap((each) => [each.total, ...(namesTenants ? each.accounts() : [])]);
+    const complete = [...labelled, ...ofTenants, ...pinned].filter(({ isComplete }) => isComplete);
+    // A prefix may have several accounts. The last one is never dropped, so its counters do not reset.
+    const named = new Map(complete.map((account) => [keyText(account.prefix), account]));
+    for (const [name, account] of named) {
       showSizes(name, account);
       writes.with(name).inc(account.writes.total);
       written.with(name).inc(account.writtenBytes.total);
     }
-    showSizes(OTHER, figuresOf(root, [...labelled], undefined));
+    showSizes(OTHER, figuresOf(root, outermost([...named.values()]), undefined));
   });
   registry
     .gauge('quorate_prefix_counting', 'Whether the first count of the keys per prefix is still running.')
     .collect(() => (usage.ledger.tree.root.isComplete ? 0 : 1));
-  if (quotas !== undefined) collectQuotas(registry, usage, quotas);
+  if (quotas !== undefined) collectQuotas(registry, deps, quotas);
 }
 
 function updateLabelled(labelled: Set<Account>, candidates: readonly Account[]): void {
@@ -73,19 +82,28 @@ function updateLabelled(labelled: Set<Account>, candidates: readonly Account[]):
 
 function collectQuotas(
   registry: MetricRegistry,
-  usage: UsageMetricsDeps['usage'],
-  quotas: Pick<PrefixQuotas, 'rejections'>,
+  { usage, namesTenants }: UsageMetricsDeps,
+  quotas: Rejections,
 ): void {
   registry
     .counter('quorate_prefix_quota_rejections_total', 'Requests that a prefix quota rejected.')
     .collect(() => quotas.rejections);
+  registry
+    .counter('quorate_prefix_shortage_rejections_total', 'Puts rejected because their prefix nearly fills the store.')
+    .collect(() => quotas.shortageRejections);
+  const counts = registry.gauges('quorate_prefix_tenants', 'Tenants under the prefix of a tenant quota.', ['prefix']);
   const ratios = registry.gauges('quorate_prefix_quota_used_ratio', "The used share of a prefix's quota.", ['prefix']);
   registry.onExpose(() => {
     ratios.clear();
-    for (const { prefix, used, limit } of usage.quotaUsage()) {
-      // A prefix may have several limits. The one that is nearest counts.
-      const cell = ratios.with(prefix);
-      cell.set(Math.max(cell.read(), limit === 0 ? 1 : used / limit));
+    for (const { total, size } of usage.ledger.tenants) counts.with(keyText(total.prefix)).set(size);
+    const ofTenants = tenantQuotas(usage.quotas, usage.ledger).map((quota) => ({
+      ...quota,
+      prefix: namesTenants ? keyText(quota.prefix) : `${keyText(quota.parent)}*`,
+    }));
+    for (const quota of [...usage.quotaUsage(), ...ofTenants]) {
+      // A label may have several limits. The one that is nearest counts.
+      const cell = ratios.with(quota.prefix);
+      cell.set(Math.max(cell.read(), usedShare(quota)));
     }
   });
 }

@@ -44,7 +44,8 @@ function problems({ alarms = [], database, quotas = [], warnings = [] }: UsageRe
   ];
 }
 
-function summary({ revision, complete, windowSeconds, database, fastestGrowing: fastest }: UsageReport): string[] {
+function summary(report: UsageReport): string[] {
+  const { revision, complete, windowSeconds, database, tenants = [], fastestGrowing: fastest } = report;
   const facts = [`Revision ${revision}.`];
   if (database !== undefined) {
     const { usedBytes, quotaBytes } = database;
@@ -52,7 +53,8 @@ function summary({ revision, complete, windowSeconds, database, fastestGrowing: 
     facts.push(`The database uses ${size(usedBytes)}${quota}.`);
   }
   if (windowSeconds !== undefined) facts.push(`Rates cover ${Math.round(windowSeconds)} s.`);
-  const lines = [facts.join(' '), ...(complete ? [] : [COUNTING])];
+  const counts = tenants.map(({ prefix, count, max }) => `Tenants under ${prefix}: ${number(count)} of ${number(max)}.`);
+  const lines = [facts.join(' '), ...counts, ...(complete ? [] : [COUNTING])];
   if (fastest === undefined) return lines;
   const manager = fastest.manager === undefined ? '' : `, last written by ${fastest.manager}`;
   return [...lines, `Fastest growing: ${fastest.prefix} at ${growth(fastest.growthBytesPerSecond)}/s${manager}`];

@@ -29,7 +29,7 @@ test.for(['/a/', '/a/=', '=1GiB', '/a/=100', '/a/=-1GiB', '/a/=1.5keys', '/a/=1X
 });
 
 test("--resource-type-quota is a share of the store's quota", () => {
-  expect(config('').prefixQuotas).toEqual({ prefixes: [], resourceType: undefined });
+  expect(config('').prefixQuotas).toEqual({ prefixes: [], tenants: [], resourceType: undefined });
   expect(config('--resource-type-quota=25%').prefixQuotas.resourceType?.limit).toBe(512 * 1024 ** 2);
   for (const value of ['25', '0.25', '0%', '101%']) {
     expect(failure(`--resource-type-quota=${value}`).line).toContain('from 1% to 100%');

@@ -23,6 +23,7 @@ import { MemoryBackend } from '../../../support/memory-backend.ts';
 const MB = 1_000_000;
 const QUOTAS = {
   prefixes: [{ prefix: '/jobs/', unit: 'keys', limit: 3, source: 'test' }],
+  tenants: [],
   resourceType: { unit: 'bytes', limit: 2 * MB, source: 'test' },
 } as const;
 

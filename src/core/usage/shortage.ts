@@ -1,0 +1,82 @@
+/**
+ * Decides which limited prefix causes a shortage of space. A quota bounds only creates, so a prefix can still fill the
+ * store with history and with enlarged values: its excess.
+ *
+ * In a shortage, a prefix may hold no more excess than the store has free. This is the dynamic threshold of switch
+ * buffers: the largest holder stops first, a further one gets at most half of the rest, and a small one is not affected.
+ */
+import { startsWithBytes, toBinaryString } from '../base/bytes.ts';
+import { outermost, type Account } from './account.ts';
+import type { Ledger } from './ledger.ts';
+import { limitedPrefixes, limitsCovering, type Limited, type QuotaSettings } from './quota.ts';
+
+export interface Space {
+  /** What writes can use before NOSPACE is raised. Infinity without a limit. */
+  readonly freeBytes: number;
+  /** Free and used. */
+  readonly totalBytes: number;
+}
+
+const SHORTAGE_SHARE = 0.1;
+
+/** Whether a holder of `held` must take no more of a resource of which `free` of `total` are left. */
+export function causesShortage(held: number, free: number, total: number): boolean {
+  return isShortage(free, total) && held > free;
+}
+
+export function isShortage(free: number, total: number): boolean {
+  return free < total * SHORTAGE_SHARE;
+}
+
+export interface Excess {
+  readonly prefix: Uint8Array;
+  readonly bytes: number;
+}
+
+/**
+ * The excess of the innermost limited prefix of `key`; undefined if no limit covers the key. With `isExact`, it omits
+ * the limited prefixes inside that one, which takes a pass over all of them.
+ */
+export function excessAt(
+  settings: QuotaSettings,
+  ledger: Ledger,
+  key: Uint8Array,
+  isExact: boolean,
+): Excess | undefined {
+  const covering = limitsCovering(settings, ledger, key);
+  const length = Math.max(...covering.map(({ account }) => account.prefix.length));
+  const own = covering.filter(({ account }) => account.prefix.length === length);
+  const account = own[0]?.account;
+  if (account === undefined) return undefined;
+  const inner = isExact ? outermostInside(account.prefix, limitedPrefixes(settings, ledger)) : [];
+  const rest = (measure: (of: Account) => number): number =>
+    inner.reduce((sum, each) => sum - measure(each), measure(account));
+  const limitsBytes = own.flatMap(({ limit }) => (limit.unit === 'bytes' ? limit.limit : []));
+  const allowedBytes = limitsBytes.length === 0 ? 0 : Math.min(...limitsBytes);
+  return {
+    prefix: account.prefix,
+    bytes: rest(historyOf) + Math.max(0, rest(({ liveBytes }) => liveBytes) - allowedBytes),
+  };
+}
+
+/** A scan that is under way has not seen all of the history, but the member has seen the writes since it began. */
+function historyOf({ isComplete, historyBytes, replacedBytes }: Account): number {
+  return isComplete ? historyBytes : Math.max(historyBytes, replacedBytes);
+}
+
+function outermostInside(prefix: Uint8Array, all: readonly Limited[]): Account[] {
+  const inside = all
+    .map(({ account }) => account)
+    .filter((account) => account.prefix.length > prefix.length && startsWithBytes(account.prefix, prefix));
+  return outermost(inside);
+}
+
+/** The limited prefixes that accept no puts now. */
+export function shortageCauses(settings: QuotaSettings, ledger: Ledger, { freeBytes, totalBytes }: Space): Excess[] {
+  const isCause = (bytes: number): boolean => causesShortage(bytes, freeBytes, totalBytes);
+  if (freeBytes <= 0) return [];
+  const large = limitedPrefixes(settings, ledger).filter(({ account }) => isCause(account.storedBytes));
+  return [...new Map(large.map(({ account: { prefix } }) => [toBinaryString(prefix), prefix])).values()]
+    .flatMap((prefix) => excessAt(settings, ledger, prefix, true) ?? [])
+    .filter(({ bytes }) => isCause(bytes));
+}
