@@ -12,6 +12,8 @@ import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
 import { WorkJob, type Job, type Work } from '#core/ports/job.ts';
 import type { Account } from '#core/usage/account.ts';
 import { Ledger, type LedgerLimits } from '#core/usage/ledger.ts';
+import { Grouping } from '#core/usage/grouping.ts';
+import type { Tenants } from '#core/usage/tenants.ts';
 import { pick, runJob } from '../../model/mvcc-rig.ts';
 import { MemoryBackend } from '../../support/memory-backend.ts';
 import { sampleSize } from '../../support/test-length.ts';
@@ -25,6 +27,7 @@ const LIMITS: LedgerLimits = {
   sampleBytes: 600,
   largestKeysMax: 16,
   busiestKeysMax: 8,
+  tenantsMax: 4,
 };
 const TYPES = [
   ...['pods/', 'events/', 'example.com/widgets/', 'example.com/', 'services/specs/', ''].map(
@@ -45,6 +48,7 @@ const TYPES = [
 const NAMESPACES = ['', '', 'x/', 'y/', 'x\0/', 'z/z/', '/'];
 const NAMES = ['k', 'k\0', 'l', '\xff'];
 const PINNED = ['/registry/', '/registry/pods/x', '/a'];
+const TENANT_PARENTS = ['/', '/a/', '/registry/pods/'].map(fromBinaryString);
 
 interface Version {
   readonly key: string;
@@ -88,11 +92,22 @@ class Rig {
     const accounts = [...tree.accounts()];
     expect(accounts.length, note).toBeLessThanOrEqual(LIMITS.accountsMax[0] + LIMITS.accountsMax[1]);
     for (const account of [tree.root, ...accounts, ...pinned]) this.#checkAccount(account, versions, note);
+    for (const tenants of this.#ledger.tenants) this.#checkTenants(tenants, versions, note);
     if (!isSurveyed) return;
     const live = versions.filter(({ isLive }) => isLive).map(({ bytes }) => bytes);
     const listed = largest.list().map(({ bytes }) => bytes);
     expect(listed, note).toEqual(live.sort((a, b) => b - a).slice(0, listed.length));
     if (!largest.isDepleted) expect(listed.length, note).toBeGreaterThanOrEqual(Math.min(live.length, 2));
+  }
+
+  #checkTenants(tenants: Tenants, versions: Version[], note: string): void {
+    const { total, size } = tenants;
+    expect(size, note).toBeLessThanOrEqual(LIMITS.tenantsMax);
+    for (const account of [total, ...tenants.accounts()]) this.#checkAccount(account, versions, note);
+    if (!total.isComplete || total.hasUntracked) return;
+    const stored = versions.map(({ key }) => toBinaryString(tenants.prefixOf(fromBinaryString(key))));
+    const counted = [...tenants.accounts()].map(({ prefix }) => toBinaryString(prefix));
+    expect(new Set(counted), note).toEqual(new Set(stored.filter((prefix) => prefix !== '' && prefix.length < 512)));
   }
 
   #checkAccount({ prefix, keys, liveBytes, historyBytes, isComplete }: Account, all: Version[], note: string): void {
@@ -131,7 +146,7 @@ class Rig {
   }
 
   #observe(): Ledger {
-    const ledger = new Ledger({ limits: LIMITS, pinned: PINNED.map(fromBinaryString) });
+    const ledger = new Ledger({ limits: LIMITS, pinned: PINNED.map(fromBinaryString), tenantParents: TENANT_PARENTS, grouping: new Grouping(undefined, EMPTY, TENANT_PARENTS) });
     const reset = (): void => {
       this.seen.resets++;
       this.#ledger = this.#observe();

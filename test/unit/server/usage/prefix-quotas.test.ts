@@ -16,6 +16,7 @@ import { MemoryBackend } from '../../../support/memory-backend.ts';
 
 const SETTINGS = {
   prefixes: [{ prefix: '/full/', unit: 'keys', limit: 1, source: 'test' }],
+  tenants: [],
   resourceType: undefined,
 } as const;
 const EXCEEDED = {
@@ -25,13 +26,13 @@ const EXCEEDED = {
 
 let store: MvccStore;
 let quotas: PrefixQuotas;
-let core: { linearizable: () => unknown };
+let core: { linearizable: () => unknown; space: () => unknown };
 let authenticator: { permit: () => unknown };
 
 beforeEach(async () => {
   const clock = new ManualTimers();
   store = new MvccStore(new WriteBuffer(new MemoryBackend()));
-  core = { linearizable: () => {} };
+  core = { linearizable: () => {}, space: () => ({ freeBytes: Infinity, totalBytes: Infinity }) };
   authenticator = { permit: () => {} };
   const jobs = new JobRunner(clock);
   const deps = { clock, store, core, authenticator, jobs, logger: silentLogger } as unknown as UsageMonitorDeps;
