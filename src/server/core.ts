@@ -17,7 +17,7 @@ import type { Backend } from '#core/mvcc/backend.ts';
 import type { MvccStore } from '#core/mvcc/store.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
-import type { Space } from '#core/usage/shortage.ts';
+import type { Space } from '#core/base/shortage.ts';
 import type { ApplyLoop } from './state/apply-loop.ts';
 import type { Authenticator } from './callers/authenticator.ts';
 import type { Caller } from './callers/caller.ts';
@@ -138,7 +138,7 @@ export class ServerCore {
     return this.#deps.backend.dataBytes() + this.#deps.pendingDataBytes();
   }
 
-  /** By the quota or the disk, whichever leaves less. Unlike hasRoom(), it is an estimate, and reserves nothing. */
+  /** What is left before NOSPACE, by the quota or the disk. Unlike hasRoom(), it is an estimate, and reserves nothing. */
   space(): Space {
     const { limits, volumes, pendingDataBytes } = this.#deps;
     const usedBytes = this.quotaUsedBytes();

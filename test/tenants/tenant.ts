@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { decodeJsonMessage, encodeJsonMessage, USAGE_REPORT_PATH } from '#adapters/rpc/services/usage-service.ts';
 import type { UsageReport } from '#core/ports/usage-report.ts';
-import type { WatchRequest } from '../support/api-messages.ts';
+import type { WatchCreateRequest } from '../support/api-messages.ts';
 import { AuthClient } from '../support/auth-client.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { PARENT } from './plan.ts';
@@ -53,7 +53,7 @@ export class Tenant {
   }
 
   /** Resolves to the reason if the watch is refused, and otherwise to undefined once it has delivered an event. */
-  async watchOnce(request: WatchRequest['create_request']): Promise<string | undefined> {
+  async watchOnce(request: WatchCreateRequest): Promise<string | undefined> {
     const stream = this.client.watch();
     try {
       stream.send({ create_request: request });

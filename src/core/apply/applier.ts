@@ -208,7 +208,7 @@ export class Applier {
     return command.kind === 'txn' && isCompactionMark(command.request);
   }
 
-  #run(command: Command, nowMs: number, index: number, origin?: EntryOrigin): AnyResponse | undefined {
+  #run(command: Command, nowMs: number, index: number, origin: EntryOrigin | undefined): AnyResponse | undefined {
     const { store, cluster } = this.#deps;
     switch (command.kind) {
       case 'put':

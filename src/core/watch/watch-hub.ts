@@ -23,6 +23,7 @@
  *
  * Behaviour: etcd, section Watch.
  */
+import { causesShortage, type Space } from '../base/shortage.ts';
 import { assert } from '../base/assert.ts';
 import type { MvccEvent } from '../mvcc/event.ts';
 import { CatchUp } from './catch-up.ts';
@@ -34,7 +35,7 @@ import { WatchResponseEncoder } from './watch-response-encoder.ts';
 import { SharedEvent } from './shared-event.ts';
 import { WatcherRegistry } from './watcher-registry.ts';
 import type { RangeGroup, Watcher } from './watcher.ts';
-import { WatchStream, type StreamHost } from './watch-stream.ts';
+import { WatchStream, type Holding, type StreamHost } from './watch-stream.ts';
 
 export interface WatchHubOptions {
   /** Responses to watchers that asked for fragments are cut at this size: max-request-bytes + 512 KiB. */
@@ -92,6 +93,8 @@ export interface WatchMemory {
   /** Calls `resume` once, when the memory is no longer short. */
   whenAvailable(resume: () => void): void;
   setWatchBytes(bytes: number): void;
+  /** The memory for watches and connections. Default: unlimited. */
+  readonly space?: Space;
   /** Default: a revision of any size is delivered. */
   readonly largeRevision?: RevisionMemory;
 }
@@ -113,6 +116,8 @@ export class WatchHub {
   readonly #missed: MissedHistory;
   readonly #catchUp: CatchUp;
   readonly #host: StreamHost;
+  /** By user. */
+  readonly #holdings = new Map<string, Holding>();
   readonly #streams = new Set<WatchStream>();
   /** All revisions up to it were notified, or applied before the hub began. */
   #currentRev: number;
@@ -324,6 +329,16 @@ export class WatchHub {
     if (owed && !this.owesHistory) this.onDelivered?.();
   }
 
+  #holdsTooMuch({ watchers, keyBytes }: Holding, moreBytes: number): boolean {
+    const { watchersMax, keyBytesMax } = this.#options;
+    const { freeBytes = Infinity, totalBytes = Infinity } = this.memory?.space ?? {};
+    return (
+      causesShortage(watchers, watchersMax - this.#registry.size, watchersMax) ||
+      causesShortage(keyBytes, keyBytesMax - this.#registry.keyBytes - moreBytes, keyBytesMax) ||
+      causesShortage(watchers * WATCHER_BYTES + keyBytes, Math.max(0, freeBytes - moreBytes), totalBytes)
+    );
+  }
+
   #makeHost(): StreamHost {
     return {
       currentRev: () => this.#currentRev,
@@ -338,6 +353,8 @@ export class WatchHub {
       keyBytesMax: this.#options.keyBytesMax,
       mustSqueeze: () => this.memory?.isShort === true,
       isOutOfMemory: () => this.memory?.isExhausted === true,
+      holdingOf: (user) => this.#holdings.getOrInsert(user, { watchers: 0, keyBytes: 0 }),
+      holdsTooMuch: (holding, keyBytes) => this.#holdsTooMuch(holding, keyBytes),
       watchersChanged: () => this.memory?.setWatchBytes(this.#registry.size * WATCHER_BYTES + this.#registry.keyBytes),
       run: (operation) => this.#run(operation),
       backlogChanged: (byBytes, byEvents) => {

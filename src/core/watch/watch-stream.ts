@@ -3,9 +3,15 @@ import type { WatchCreateRequest, WatchRequest } from '../gen/rpc.ts';
 import type { WatchAuthorizer, WatchHistory, WatchSink } from './ports.ts';
 import type { Encoded } from './segments.ts';
 import { NO_WATCH_ID, type WatchResponseEncoder } from './watch-response-encoder.ts';
-import type { WatcherRegistry } from './watcher-registry.ts';
+import { keyBytesOf, type WatcherRegistry } from './watcher-registry.ts';
 import { NO_DELETE, NO_PUT, PREV_KV } from './variant.ts';
 import { Watcher, type WatcherStream } from './watcher.ts';
+
+/** The watchers of one user, or of one stream. */
+export interface Holding {
+  watchers: number;
+  keyBytes: number;
+}
 
 /** The hub as its streams see it. */
 export interface StreamHost {
@@ -18,6 +24,9 @@ export interface StreamHost {
   /** Whether a stream above SQUEEZED_BYTES_MAX is full. */
   mustSqueeze(): boolean;
   isOutOfMemory(): boolean;
+  holdingOf(user: string): Holding;
+  /** Whether a further watch with this key size would leave other users less than `holding`, near a limit. */
+  holdsTooMuch(holding: Holding, keyBytes: number): boolean;
   /** Call after watchers were created or closed. */
   watchersChanged(): void;
   /** A stream with a larger backlog is full. The limit may change at any time. */
@@ -49,6 +58,9 @@ export class WatchStream implements WatcherStream {
   readonly #sink: WatchSink;
   readonly #authorize: WatchAuthorizer | undefined;
   readonly #watchers = new Map<bigint, Watcher>();
+  #keyBytes = 0;
+  /** That of the stream's user. It includes this stream's watchers. */
+  #holding: Holding | undefined;
   #nextId = 0n;
   /** Set when the backlog passes its limit, cleared when it has fallen to half of it. */
   #full = false;
@@ -81,6 +93,14 @@ export class WatchStream implements WatcherStream {
     return this.#sink.backlogBytes;
   }
 
+  /** From now on, the stream's watchers count against this user's share. A stream has one user. */
+  chargeTo(user: string): void {
+    if (this.#holding !== undefined) return;
+    this.#holding = this.#host.holdingOf(user);
+    this.#holding.watchers += this.#watchers.size;
+    this.#holding.keyBytes += this.#keyBytes;
+  }
+
   /** Handles one message of the client. One without any known request in it is ignored. */
   request(request: WatchRequest): void {
     this.#host.run(() => {
@@ -102,6 +122,7 @@ export class WatchStream implements WatcherStream {
     this.#closed = true;
     this.#host.run(() => {
       for (const watcher of this.#watchers.values()) this.#host.registry.close(watcher);
+      this.#count(-this.#watchers.size, -this.#keyBytes);
       this.#watchers.clear();
       this.#host.watchersChanged();
       this.#host.backlogChanged(-this.#backlogBytes, -this.#pendingEvents);
@@ -154,6 +175,7 @@ export class WatchStream implements WatcherStream {
     const nextRev = fromNow ? Math.max(startRev, currentRev + 1) : startRev;
     const watcher = new Watcher(this, { ...options, variant: variantOf(request) }, nextRev);
     this.#watchers.set(id, watcher);
+    this.#count(1, keyBytesOf(watcher));
     this.#send(encoder.created(id, currentRev));
     if (fromNow) registry.toSynced(watcher);
     else if (startRev < history.compactRev) this.cancelCompacted(watcher);
@@ -171,11 +193,19 @@ export class WatchStream implements WatcherStream {
     }
     const { registry, watchersMax, keyBytesMax } = this.#host;
     const keyBytes = key.length + request.rangeEnd.length;
-    if (registry.size >= watchersMax || registry.keyBytes + keyBytes > keyBytesMax || this.#host.isOutOfMemory()) {
+    const isFull = registry.size >= watchersMax || registry.keyBytes + keyBytes > keyBytesMax || this.#host.isOutOfMemory();
+    if (isFull || (this.#holding !== undefined && this.#host.holdsTooMuch(this.#holding, keyBytes))) {
       this.#sink.overLimit?.();
       return 'etcdserver: too many requests';
     }
     return undefined;
+  }
+
+  #count(watchers: number, keyBytes: number): void {
+    this.#keyBytes += keyBytes;
+    if (this.#holding === undefined) return;
+    this.#holding.watchers += watchers;
+    this.#holding.keyBytes += keyBytes;
   }
 
   #allocateId(): bigint {
@@ -188,6 +218,7 @@ export class WatchStream implements WatcherStream {
     if (watcher === undefined) return;
     this.#host.registry.close(watcher);
     this.#watchers.delete(id);
+    this.#count(-1, -keyBytesOf(watcher));
     this.#host.watchersChanged();
     this.#send(this.#host.encoder.canceled(id, this.#host.currentRev()));
   }

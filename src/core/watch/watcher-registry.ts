@@ -111,6 +111,6 @@ export class WatcherRegistry {
   }
 }
 
-function keyBytesOf({ key, end }: Watcher): number {
+export function keyBytesOf({ key, end }: Watcher): number {
   return key.length + (end?.length ?? 0);
 }

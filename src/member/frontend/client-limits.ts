@@ -46,6 +46,10 @@ export function shareWithWatches(pool: MemoryPool, hub: WatchHub, limit: WriteLi
     get isExhausted() {
       return !pool.admitsWatch;
     },
+    get space() {
+      const { limitBytes, usedBytes } = pool.standing;
+      return { freeBytes: limitBytes - usedBytes, totalBytes: limitBytes };
+    },
     get isShort() {
       return pool.events.isFull;
     },

@@ -17,7 +17,7 @@ import {
   type LeaseTimeToLiveResponseInit,
 } from '#core/gen/rpc.ts';
 import { TTL_SECONDS_MAX } from '#core/lease/lessor.ts';
-import { causesShortage } from '#core/usage/shortage.ts';
+import { causesShortage } from '#core/base/shortage.ts';
 import type { Caller } from '../callers/caller.ts';
 import { LimitError } from '../callers/refusals.ts';
 import type { Server, ServerCore } from '../core.ts';

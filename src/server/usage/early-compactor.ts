@@ -10,7 +10,7 @@ import type { UsageMonitor } from './usage-monitor.ts';
 
 export const KEPT_MS = 5 * 60_000;
 const POLL_MS = 5000;
-/** Shares of the store. It acts before puts are rejected (core/usage/shortage.ts), and frees enough to pause afterwards. */
+/** Shares of the store. It acts before puts are rejected (core/base/shortage.ts), and frees enough to pause afterwards. */
 const FREE_SHARE_MIN = 0.15;
 const FREE_SHARE_WANTED = 0.25;
 /** A compaction must add this share to the free space. Otherwise all clients would lose their history for little gain. */

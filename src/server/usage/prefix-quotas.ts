@@ -16,7 +16,7 @@ import { WorkJob } from '#core/ports/job.ts';
 import type { LogFields } from '#core/ports/logger.ts';
 import { EXEMPT_KEYS_MAX, ExemptKeys } from '#core/usage/exempt-keys.ts';
 import { closedTenants, exhaustedQuota, type Quota } from '#core/usage/quota.ts';
-import type { Excess } from '#core/usage/shortage.ts';
+import type { Excess } from '#core/usage/excess.ts';
 import { TENANT_NAME_BYTES_MAX, Tenants } from '#core/usage/tenants.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';

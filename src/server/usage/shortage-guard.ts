@@ -1,10 +1,11 @@
-/** Applies the rule of core/usage/shortage.ts to requests, and keeps the reserves of the prefixes that it stops. */
+/** Applies the rule of core/usage/excess.ts to requests, and keeps the reserves of the prefixes that it stops. */
 import { putCost } from '#core/apply/quota-cost.ts';
 import { toBinaryString } from '#core/base/bytes.ts';
+import { causesShortage, isShortage } from '#core/base/shortage.ts';
 import type { PutRequest } from '#core/gen/rpc.ts';
 import { POINTERS } from '#core/mvcc/key-index.ts';
 import type { ExemptKeys, ReserveKind } from '#core/usage/exempt-keys.ts';
-import { causesShortage, excessAt, isShortage, type Excess } from '#core/usage/shortage.ts';
+import { excessAt, type Excess } from '#core/usage/excess.ts';
 import type { Server } from '../core.ts';
 import type { UsageMonitor } from './usage-monitor.ts';
 

@@ -23,8 +23,8 @@ export const DEFAULT_OPTIONS: Options = {
   'watch-progress-notify-interval': 5_000_000_000,
 };
 
-/** By themselves, members require that usage only under a CA that the commands created. `rotate-ca` may bring another. */
-export const NEW_CLUSTER_OPTIONS: Options = { ...DEFAULT_OPTIONS, 'peer-cert-usage': 'server' };
+/** By themselves, members require that certificate usage only under a CA that the commands created. `rotate-ca` may bring another. */
+export const NEW_CLUSTER_OPTIONS: Options = { ...DEFAULT_OPTIONS, 'peer-cert-usage': 'server', 'early-compaction': true };
 
 const ADDRESS_KEY = /^(?:listen-|advertise-client-urls$|initial-advertise-peer-urls$)/;
 /** These describe one member, or could make it begin a cluster of its own. */

@@ -1,5 +1,5 @@
 /** etcdserverpb.Watch: connects a gRPC stream to a stream of the watch hub. */
-import type { AuthInfo } from '#core/auth/auth-info.ts';
+import { ROOT, type AuthInfo } from '#core/auth/auth-info.ts';
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import { decodeWatchRequest, type WatchRequest } from '#core/gen/rpc.ts';
 import { WatchService } from '#core/gen/services.ts';
@@ -135,6 +135,7 @@ class WatchCall {
     try {
       if (caller instanceof EtcdError) throw caller;
       this.#server.auth.checkRead(caller, key, rangeEnd);
+      if (!this.#server.auth.hasRole(caller.username, ROOT)) this.#stream.chargeTo(caller.username);
       return undefined;
     } catch (error) {
       const { code, message } = statusOf(error);

@@ -1,32 +1,12 @@
 /**
  * Decides which limited prefix causes a shortage of space. A quota bounds only creates, so a prefix can still fill the
  * store with history and with enlarged values: its excess.
- *
- * In a shortage, a prefix may hold no more excess than the store has free. This is the dynamic threshold of switch
- * buffers: the largest holder stops first, a further one gets at most half of the rest, and a small one is not affected.
  */
 import { startsWithBytes, toBinaryString } from '../base/bytes.ts';
+import { causesShortage, type Space } from '../base/shortage.ts';
 import { outermost, type Account } from './account.ts';
 import type { Ledger } from './ledger.ts';
 import { limitedPrefixes, limitsCovering, type Limited, type QuotaSettings } from './quota.ts';
-
-export interface Space {
-  /** What writes can use before NOSPACE is raised. Infinity without a limit. */
-  readonly freeBytes: number;
-  /** Free and used. */
-  readonly totalBytes: number;
-}
-
-const SHORTAGE_SHARE = 0.1;
-
-/** Whether a holder of `held` must take no more of a resource of which `free` of `total` are left. */
-export function causesShortage(held: number, free: number, total: number): boolean {
-  return isShortage(free, total) && held > free;
-}
-
-export function isShortage(free: number, total: number): boolean {
-  return free < total * SHORTAGE_SHARE;
-}
 
 export interface Excess {
   readonly prefix: Uint8Array;
