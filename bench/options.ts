@@ -100,6 +100,10 @@ const KUBERNETES_OPTIONS = {
     type: 'string',
     describe: "with --flood: their prefix quota, as 256MiB, under the store's default quota",
   },
+  tenants: {
+    type: 'number',
+    describe: 'kubernetes, with --server quorate: the cluster is one of this many tenants with a --tenant-quota',
+  },
   churn: { type: 'number', describe: 'database-size: seconds of updates (default: 30, with --full 180)' },
 } as const;
 
@@ -114,6 +118,7 @@ const POSITIVE_OPTIONS = [
   'churn',
   'flood',
   'flood-batch',
+  'tenants',
   'load-factor',
   'compaction',
   'step',
@@ -193,6 +198,7 @@ export function parseOptions(
       flood: parsed.flood,
       floodBatch: parsed.floodBatch,
       floodQuota: parsed.floodQuota,
+      tenants: parsed.tenants,
       churnSeconds: parsed.churn,
       capacity: capacityOf(parsed.capacity),
       disturbances: disturbancesOf(parsed.disturb),
@@ -261,6 +267,7 @@ function checkCombination(given: Flags): true {
     throw new Error('--restart, --restore and --one-core are for one member');
   if (flood !== undefined && (members > 1 || server !== 'quorate' || given['load-factor'] !== undefined))
     throw new Error('--flood is for one member at the standard load, with --server quorate');
+  if (given.tenants !== undefined && server !== 'quorate') throw new Error('--tenants needs --server quorate');
   if (given['flood-quota'] !== undefined && flood === undefined) throw new Error('--flood-quota needs --flood');
   if (given.mtls && listOf(given.only)?.every((name) => MUTUAL_TLS_CASES.includes(name)) !== true)
     throw new Error(`--mtls needs --only with some of these cases: ${MUTUAL_TLS_CASES.join(', ')}`);

@@ -45,10 +45,24 @@ const PREFIX_QUOTAS = `### Rules of prefix quotas
 - The units of \`--prefix-quota\` are \`keys\`, \`B\`, \`kB\` to \`TB\`, and \`KiB\` to \`TiB\`. Every limit that covers a key applies.
 - A txn is rejected only if the branch that it takes would create a key under a full prefix. The gRPC code is \`FailedPrecondition\`, which etcd's client does not retry. No alarm is raised.
 - A prefix can overshoot its limit by the requests in flight, by updates that make values larger, and while the member counts its keys after a start.
+- \`--tenant-quota\` takes the same units. A tenant is the prefix and the next path segment, with its slash. A \`--prefix-quota\` on exactly that tenant replaces its limit of the same unit.
+- A prefix has at most 4,096 tenants, with names of at most 512 bytes. The keys of a further one are rejected. A deleted tenant counts until its history is compacted.
 - A tenant at its limit can still start its API server: up to 64 keys of at most 4 KiB pass under each of \`masterleases/\` and \`leases/kube-system/apiserver-\`. These paths must
-  directly follow a \`--kubernetes-prefix\`, or the prefix of a \`--prefix-quota\` outside of those. A limit of 0 exempts nothing.
+  directly follow a \`--kubernetes-prefix\`, or a tenant or the prefix of a \`--prefix-quota\` outside of those. A limit of 0 exempts nothing.
 - A quota that covers no key is named by \`quorate usage\`, and logged once if the store has other keys.
 - \`--kubernetes-prefix\` replaces its default, and changes the \`prefix\` labels of the metrics. OpenShift needs \`/kubernetes.io\` and \`/openshift.io\`.
+
+### Rules of a shortage
+
+The store is short of space when less than 10% is free, by \`--quota-backend-bytes\` or by its volume.
+
+- The *excess* of a limited prefix is its history, plus its live bytes beyond its limit in bytes. With only a limit in keys, all live bytes count. A key belongs to its innermost limited prefix.
+- In a shortage, a prefix whose excess exceeds the free space rejects puts with \`prefix quota exceeded\`, until a compaction frees space. Keys without a limit can still raise NOSPACE.
+- Deletes pass. Two kinds of single puts pass too, each up to an eighth of the free space, per prefix and member: keys of at most 4 KiB under \`leases/\` and \`masterleases/\`, and updates of an object with a \`deletionTimestamp\`. An encrypted object does not show that field.
+- With \`--early-compaction\`, the leader compacts once less than 15% is free. It picks the oldest revision that frees a quarter of the store, or else the newest that is five minutes old. It does nothing if that would add less than a quarter to the free space.
+  Its warning names the revisions that it gave up, and \`quorate_early_compactions_total\` counts it. After a start or an installed snapshot, a member first waits five minutes.
+- The same rule shares leases and watches among users other than root. Within the last 10% of their [limits](limits.md), a user who holds more than is left gets \`too many requests\`. Leases also count against a shortage of space.
+  A lease's user is not stored, so a member counts only the grants in its log since its start or its last installed snapshot.
 `;
 
 const REMOVED = `A non-default value of a **removed** flag fails the start. In a variable or a file it only causes a warning, but \`discovery\` remains an error if a

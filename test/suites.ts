@@ -45,6 +45,7 @@ const EXTENDED = [
   'overload/mechanisms',
   'sim/mutations',
   'sim/new-seeds',
+  'tenants/campaign',
 ].map((name) => `test/${name}.long.test.ts`);
 
 export const SUITES: Readonly<Record<string, Suite>> = {

@@ -22,7 +22,7 @@ const TIME_PER_FLOOD_OBJECT_MS = 1;
 
 export function kubernetesCase(sizes: Sizes, members: number, options: KubernetesOptions): BenchCase {
   const settings = settingsOf(sizes.kubernetes, options);
-  const { profile, warmupMs, durationMs, flood, floodQuota, lists } = settings;
+  const { profile, warmupMs, durationMs, flood, floodQuota, tenants, lists } = settings;
   return deploymentCase(settings, members, {
     family: 'kubernetes',
     title: `Kubernetes with ${profile.nodes.toLocaleString('en')} nodes`,
@@ -30,6 +30,7 @@ export function kubernetesCase(sizes: Sizes, members: number, options: Kubernete
       flood !== undefined && `flood of ${flood.objects}`,
       flood !== undefined && flood.batch > 1 && `${flood.batch} per txn`,
       floodQuota !== undefined && `${floodQuota} quota`,
+      tenants !== undefined && `${tenants} tenants`,
     ],
     conditions: [
       ...conditionsOf(options, ['pods', 'loadFactor', 'durationSeconds', 'warmupSeconds', 'compactionSeconds']),

@@ -117,10 +117,11 @@ export class Deployment {
   }
 
   startOptions(member: number): StartServer {
-    const { floodQuota, loopDelay } = this.settings;
+    const { floodQuota, tenants, loopDelay } = this.settings;
     const quota = floodQuota === undefined ? RAISED_QUOTA_FLAG : `--prefix-quota=${FLOOD_PREFIX}=${floodQuota}`;
+    const flags = [quota, ...(tenants === undefined ? [] : ['--tenant-quota=/=1TiB', '--early-compaction'])];
     const wrapper = [...this.limits.wrapper(member), ...(this.counterWrapper ?? [])];
-    return { probe: loopDelay || this.counterWrapper !== undefined, flags: [quota], wrapper };
+    return { probe: loopDelay || this.counterWrapper !== undefined, flags, wrapper };
   }
 
   /** Returns the writes and watches of the preloaded objects: all, or those of one store's share. */
@@ -128,7 +129,9 @@ export class Deployment {
     { port }: Server,
     share?: Share,
   ): Promise<Required<Pick<Workload, 'schedule' | 'watched'>> & { pods: Resource }> {
-    const { profile, objectBytes, nodeBytes, ballastGB } = this.settings;
+    const { profile, objectBytes, nodeBytes, ballastGB, tenants = 1 } = this.settings;
+    const others = new KeySpace('/tenant-', (number) => `${number}/configmaps/default/map`);
+    if (tenants > 1) await preload(port, { keys: others, count: tenants - 1, valueBytes: objectBytes });
     const count = Math.round((ballastGB * GB) / objectBytes);
     const keys = new KeySpace('/registry/configmaps/ballast/');
     if (count > 0) await preload(port, { keys, count, valueBytes: objectBytes });

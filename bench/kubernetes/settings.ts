@@ -54,6 +54,7 @@ export interface KubernetesOptions {
   readonly flood?: number | undefined;
   readonly floodBatch?: number | undefined;
   readonly floodQuota?: string | undefined;
+  readonly tenants?: number | undefined;
   readonly churnSeconds?: number | undefined;
   /** Writes per second. The capacity of a server without an entry is searched for. */
   readonly capacity?: Readonly<Partial<Record<Contender, number>>> | undefined;
@@ -90,6 +91,8 @@ export interface Settings extends KubernetesSizes {
   readonly restore: boolean;
   readonly flood: FloodSize | undefined;
   readonly floodQuota: string | undefined;
+  /** With a --tenant-quota. /registry/ is one of them, and the others are idle. */
+  readonly tenants: number | undefined;
 }
 
 export function settingsOf(sizes: KubernetesSizes, options: KubernetesOptions): Settings {
@@ -126,6 +129,7 @@ export function settingsOf(sizes: KubernetesSizes, options: KubernetesOptions): 
     restore: options.restore ?? isSmoke,
     flood: options.flood === undefined ? undefined : { objects: options.flood, batch: options.floodBatch ?? 1 },
     floodQuota: options.floodQuota,
+    tenants: options.tenants,
   };
 }
 

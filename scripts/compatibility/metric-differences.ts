@@ -112,6 +112,11 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'Only in quorate, which counts neither its index nor free space against the quota.',
   },
   {
+    names: ['quorate_early_compactions_total'],
+    kind: 'additional',
+    reason: 'Only in quorate, with --early-compaction.',
+  },
+  {
     names: ['quorate_prefix_*'],
     kind: 'additional',
     reason: 'Only in quorate. Reports keys, bytes and quotas per key prefix.',

@@ -90,6 +90,13 @@ export const PARTS: readonly Part[] = [
     missing: () => releaseCommit('0.7.0')(),
   },
   {
+    name: 'tenants',
+    summary: '30 rounds of the tenant campaign on new seeds, and its failures on 0.7.0',
+    script: ['test', 'test/tenants'],
+    env: { TENANT_ROUNDS: '30', TEST_LENGTH: 'full' },
+    missing: () => releaseCommit('0.7.0')(),
+  },
+  {
     name: 'differential',
     summary: '100,000 random operations on quorate and etcd, on a new seed',
     script: ['test', 'test/differential/differential'],

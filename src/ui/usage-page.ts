@@ -135,7 +135,8 @@ function summaryOf({
   warnings = [],
 }: UsageReport): string[] {
   const lines = [...warnings.map((warning) => `Warning: ${warning}.`), ...(complete ? [] : [COUNTING])];
-  for (const under of tenants) lines.push(`Tenants under ${under.prefix}: ${count(under.count)} of ${count(under.max)}.`);
+  for (const under of tenants)
+    lines.push(`Tenants under ${under.prefix}: ${count(under.count)} of ${count(under.max)}.`);
   if (fastest !== undefined) {
     const manager = fastest.manager === undefined ? '' : `, last written by ${fastest.manager}`;
     lines.push(`Fastest growing: ${fastest.prefix} at ${growthText(fastest.growthBytesPerSecond)}${manager}.`);

@@ -70,6 +70,9 @@ export async function checkCleanUp(flooder: Tenant): Promise<void> {
   await flooder.put('masterleases/10.0.0.1', 'address');
   await flooder.put('leases/kube-system/apiserver-new', 'identity');
   await flooder.put(LEASE_PATH, 'renewed');
-  await flooder.put(FINALIZED_PATH, storedObject({ apiVersion: 'v1', kind: 'Namespace', name: 'shop', deletionSeconds: 1 }));
+  await flooder.put(
+    FINALIZED_PATH,
+    storedObject({ apiVersion: 'v1', kind: 'Namespace', name: 'shop', deletionSeconds: 1 }),
+  );
   await flooder.client.deleteRange(flooder.range);
 }

@@ -15,7 +15,11 @@ const LEASES_MAX = 40_000;
 /** Resolves to the refusals. What the flood holds stays allocated until the tenant's connections close. */
 type Run = (tenant: Tenant, plan: Plan) => Promise<string[]>;
 
-async function repeat(concurrency: number, requestsMax: number, send: (at: number) => Promise<unknown>): Promise<string[]> {
+async function repeat(
+  concurrency: number,
+  requestsMax: number,
+  send: (at: number) => Promise<unknown>,
+): Promise<string[]> {
   const refusals: string[] = [];
   let sent = 0;
   const work = async (): Promise<void> => {

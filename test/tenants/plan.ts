@@ -50,7 +50,8 @@ export function planRound(seed: number, setting?: Setting): Plan {
 }
 
 export function flagsOf({ setting, flooders, bystanders, storeBytes, limit }: Plan): string[] {
-  const prefixes = setting === 'tenant-quota' ? [PARENT] : [...flooders, ...bystanders].map((name) => `${PARENT}${name}/`);
+  const prefixes =
+    setting === 'tenant-quota' ? [PARENT] : [...flooders, ...bystanders].map((name) => `${PARENT}${name}/`);
   const quotas = prefixes.map((prefix) => `--${setting}=${prefix}=${limit.amount}${limit.unit}`);
   return [...quotas, `--quota-backend-bytes=${storeBytes}`, '--bcrypt-cost=4'];
 }

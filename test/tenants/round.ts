@@ -66,7 +66,10 @@ async function setUp(plan: Plan, root: Tenant, tenants: readonly Tenant[]): Prom
   for (const tenant of tenants) for (const path of [LEASE_PATH, FINALIZED_PATH]) await tenant.put(path, 'v');
   let leftBytes = plan.flood === 'leases' ? Math.floor(plan.storeBytes * PREFILLED_SHARE) : 0;
   for (; leftBytes > 0; leftBytes -= PREFILL_VALUE_BYTES) {
-    await root.client.put({ key: `/ballast/${leftBytes}`, value: randomBytes(Math.min(leftBytes, PREFILL_VALUE_BYTES)) });
+    await root.client.put({
+      key: `/ballast/${leftBytes}`,
+      value: randomBytes(Math.min(leftBytes, PREFILL_VALUE_BYTES)),
+    });
   }
 }
 
@@ -83,7 +86,8 @@ async function flood(plan: Plan, flooders: readonly Tenant[], bystanders: readon
     for (let cycle = 0; cycle < plan.members; cycle++) await useStore(bystander, CYCLES_MAX + cycle);
   };
   const [refusals] = await Promise.all([step('flood', floods), step('bystander', Promise.all(bystanders.map(work)))]);
-  for (const [at, flooder] of flooders.entries()) await step('flooder', checkRefusals(plan, flooder, refusals[at] ?? []));
+  for (const [at, flooder] of flooders.entries())
+    await step('flooder', checkRefusals(plan, flooder, refusals[at] ?? []));
 }
 
 async function checkMetrics({ members }: TestCluster, tenants: readonly Tenant[]): Promise<void> {

@@ -81,6 +81,9 @@ podManagementPolicy: ''
 quotaBytes: 8589934592
 # How long history is kept. '' turns automatic compaction off, for clients that compact by themselves.
 compactionRetention: 8h
+# Whether the leader compacts sooner when history nearly fills the store. It keeps the last five minutes. auto turns it
+# on for a new cluster with a compactionRetention, and keeps an installed one's choice. Under `helm template`, auto is off.
+earlyCompaction: auto
 
 tls:
   # A Secret with tls.crt, tls.key and ca.crt, for clients and peers. An upgrade cannot turn TLS on or off.

@@ -21,4 +21,3 @@ export function causesShortage(held: number, free: number, total: number): boole
 export function isShortage(free: number, total: number): boolean {
   return free < total * SHORTAGE_SHARE;
 }
-

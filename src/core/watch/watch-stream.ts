@@ -193,7 +193,8 @@ export class WatchStream implements WatcherStream {
     }
     const { registry, watchersMax, keyBytesMax } = this.#host;
     const keyBytes = key.length + request.rangeEnd.length;
-    const isFull = registry.size >= watchersMax || registry.keyBytes + keyBytes > keyBytesMax || this.#host.isOutOfMemory();
+    const isFull =
+      registry.size >= watchersMax || registry.keyBytes + keyBytes > keyBytesMax || this.#host.isOutOfMemory();
     if (isFull || (this.#holding !== undefined && this.#host.holdsTooMuch(this.#holding, keyBytes))) {
       this.#sink.overLimit?.();
       return 'etcdserver: too many requests';

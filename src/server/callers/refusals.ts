@@ -16,9 +16,9 @@ const MESSAGES = {
   'request-size': 'refused a request that is too large',
   'response-size': 'refused a response that does not fit into the memory',
   'pending-requests': 'refused a request because too many of its kind are pending',
-  watches: 'refused a watch because the watches or their keys exceed the limit, or its user\'s share of it',
+  watches: "refused a watch because the watches or their keys exceed the limit, or its user's share of it",
   leases:
-    'refused a lease because the leases, or its user\'s share of them, have reached their limit: revoke unused ones, or raise the memory limit ' +
+    "refused a lease because the leases, or its user's share of them, have reached their limit: revoke unused ones, or raise the memory limit " +
     "(the container's, or systemd's MemoryMax), which allows up to 1,000,000",
   'slow-snapshot': 'ended a snapshot because its client stopped reading',
 } as const;

@@ -23,7 +23,11 @@ export class ShortageGuard {
   /** By prefix, as a binary string: what it has taken from its reserves in the present shortage. */
   readonly #spentBytes = new Map<string, Record<ReserveKind, number>>();
 
-  constructor(deps: Pick<Server, 'core' | 'store'>, usage: Pick<UsageMonitor, 'ledger' | 'quotas'>, exempt: ExemptKeys) {
+  constructor(
+    deps: Pick<Server, 'core' | 'store'>,
+    usage: Pick<UsageMonitor, 'ledger' | 'quotas'>,
+    exempt: ExemptKeys,
+  ) {
     this.#deps = deps;
     this.#usage = usage;
     this.#exempt = exempt;
@@ -58,7 +62,8 @@ export class ShortageGuard {
     }
     for (const { key } of puts) {
       const excess = excessAt(this.#usage.quotas, this.#usage.ledger, key, false);
-      if (excess !== undefined && causesShortage(excess.bytes + unseenBytes, leftBytes, totalBytes)) return excess.prefix;
+      if (excess !== undefined && causesShortage(excess.bytes + unseenBytes, leftBytes, totalBytes))
+        return excess.prefix;
     }
     return undefined;
   }

@@ -10,7 +10,14 @@ import { buildReport } from '#core/usage/build-report.ts';
 import { scanGrouping } from '#core/usage/drill-down.ts';
 import { Grouping, rootOfPrefix } from '#core/usage/grouping.ts';
 import { Ledger } from '#core/usage/ledger.ts';
-import { idleQuotas, notableQuotas, tenantQuotas, usedShare, type Quota, type QuotaSettings } from '#core/usage/quota.ts';
+import {
+  idleQuotas,
+  notableQuotas,
+  tenantQuotas,
+  usedShare,
+  type Quota,
+  type QuotaSettings,
+} from '#core/usage/quota.ts';
 import { shortageCauses } from '#core/usage/excess.ts';
 import type { QuotaUsage, TenantCount, UsageQuery, UsageReport } from '#core/ports/usage-report.ts';
 import type { Caller } from '../callers/caller.ts';

@@ -24,7 +24,11 @@ export const DEFAULT_OPTIONS: Options = {
 };
 
 /** By themselves, members require that certificate usage only under a CA that the commands created. `rotate-ca` may bring another. */
-export const NEW_CLUSTER_OPTIONS: Options = { ...DEFAULT_OPTIONS, 'peer-cert-usage': 'server', 'early-compaction': true };
+export const NEW_CLUSTER_OPTIONS: Options = {
+  ...DEFAULT_OPTIONS,
+  'peer-cert-usage': 'server',
+  'early-compaction': true,
+};
 
 const ADDRESS_KEY = /^(?:listen-|advertise-client-urls$|initial-advertise-peer-urls$)/;
 /** These describe one member, or could make it begin a cluster of its own. */

@@ -66,7 +66,8 @@ test.skipIf(lacks(FULL_LENGTH, ...RELEASES.map(releaseCommit))).for(RELEASES)(
       await each.restart();
       if (each !== q1) continue;
       const { error } = await q4.run('join', invitations[2]);
-      expect(error.includes('q2, q3 cannot show'), error).toBe(release === '0.4.0');
+      expect(error).toContain('q2, q3 cannot show');
+      expect(error.includes('cannot show tenant-quota, early-compaction:'), error).toBe(release !== '0.4.0');
     }
 
     expect((await q1.run(...init)).error).toContain('exists already');

@@ -146,7 +146,12 @@ class Rig {
   }
 
   #observe(): Ledger {
-    const ledger = new Ledger({ limits: LIMITS, pinned: PINNED.map(fromBinaryString), tenantParents: TENANT_PARENTS, grouping: new Grouping(undefined, EMPTY, TENANT_PARENTS) });
+    const ledger = new Ledger({
+      limits: LIMITS,
+      pinned: PINNED.map(fromBinaryString),
+      tenantParents: TENANT_PARENTS,
+      grouping: new Grouping(undefined, EMPTY, TENANT_PARENTS),
+    });
     const reset = (): void => {
       this.seen.resets++;
       this.#ledger = this.#observe();

@@ -15,7 +15,18 @@ known to be new. Under `helm template`, even the lookup of a list returns nothin
 {{- end }}
 {{- end }}
 
-{{/* Immutable too. A StatefulSet that cannot be looked up may have the default size of 0.4.0. */}}
+{{/* Not empty if it is on. An upgrade never shortens the history that a cluster keeps. */}}
+{{- define "quorate.earlyCompaction" -}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.name" .) }}
+{{- if kindIs "bool" .Values.earlyCompaction }}{{ ternary "on" "" .Values.earlyCompaction }}
+{{- else if not .Values.compactionRetention }}
+{{- else if $installed }}
+{{- range $installed.spec.template.spec.containers }}{{ if has "--early-compaction" (.args | default list) }}on{{ end }}{{ end }}
+{{- else if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}on
+{{- end }}
+{{- end }}
+
+{{/* Immutable. A StatefulSet that cannot be looked up may have the default size of 0.4.0. */}}
 {{- define "quorate.volumeSize" -}}
 {{- $claims := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.name" .) | dig "spec" "volumeClaimTemplates" list }}
 {{- if .Values.persistence.size }}{{ .Values.persistence.size }}

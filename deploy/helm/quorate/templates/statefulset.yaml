@@ -88,6 +88,9 @@ spec:
             - --auto-compaction-mode=periodic
             - {{ print "--auto-compaction-retention=" . | quote }}
             {{- end }}
+            {{- if include "quorate.earlyCompaction" . }}
+            - --early-compaction
+            {{- end }}
             {{- with include "quorate.securityArgs" . | trim }}
             {{- nindent 12 . }}
             {{- end }}

@@ -39,7 +39,8 @@ export function collectUsageMetrics(registry: MetricRegistry, deps: UsageMetrics
     // Sizes that rise because they are being counted would look like growth.
     if (!root.isComplete) return;
     const mayBeNamed = ({ prefix, isComplete }: Account): boolean =>
-      isComplete && (grouping.isResourceType(prefix) || (!areKeysProtected() && grouping.tenantOf(prefix) === undefined));
+      isComplete &&
+      (grouping.isResourceType(prefix) || (!areKeysProtected() && grouping.tenantOf(prefix) === undefined));
     updateLabelled(labelled, [...(root.children?.values() ?? [])].filter(mayBeNamed));
     const showSizes = (name: string, sizes: Pick<Account, 'keys' | 'liveBytes' | 'historyBytes'>): void => {
       keys.with(name).set(sizes.keys);
@@ -80,11 +81,7 @@ function updateLabelled(labelled: Set<Account>, candidates: readonly Account[]):
   }
 }
 
-function collectQuotas(
-  registry: MetricRegistry,
-  { usage, namesTenants }: UsageMetricsDeps,
-  quotas: Rejections,
-): void {
+function collectQuotas(registry: MetricRegistry, { usage, namesTenants }: UsageMetricsDeps, quotas: Rejections): void {
   registry
     .counter('quorate_prefix_quota_rejections_total', 'Requests that a prefix quota rejected.')
     .collect(() => quotas.rejections);

@@ -53,7 +53,9 @@ function summary(report: UsageReport): string[] {
     facts.push(`The database uses ${size(usedBytes)}${quota}.`);
   }
   if (windowSeconds !== undefined) facts.push(`Rates cover ${Math.round(windowSeconds)} s.`);
-  const counts = tenants.map(({ prefix, count, max }) => `Tenants under ${prefix}: ${number(count)} of ${number(max)}.`);
+  const counts = tenants.map(
+    ({ prefix, count, max }) => `Tenants under ${prefix}: ${number(count)} of ${number(max)}.`,
+  );
   const lines = [facts.join(' '), ...counts, ...(complete ? [] : [COUNTING])];
   if (fastest === undefined) return lines;
   const manager = fastest.manager === undefined ? '' : `, last written by ${fastest.manager}`;

@@ -36,3 +36,10 @@ test("--resource-type-quota is a share of the store's quota", () => {
   }
   expect(failure('--resource-type-quota=25% --quota-backend-bytes=-1').line).toContain('turned off');
 });
+
+test('--tenant-quota takes the parent of the tenants', () => {
+  expect(config('--tenant-quota=/=1kB').prefixQuotas.tenants).toMatchObject([{ prefix: '/', limit: 1000 }]);
+  for (const value of ['/tenants=1GiB', '/tenants/*/=1GiB', '/tenants/=1']) {
+    expect(failure([`--tenant-quota=${value}`]).line).toContain('--tenant-quota');
+  }
+});

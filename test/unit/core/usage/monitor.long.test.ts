@@ -93,7 +93,12 @@ describe('thousands of junk prefixes', () => {
   test('do not displace each other from the limited set of metric labels, but a new large prefix gets a label', async () => {
     const rig = new Rig();
     const registry = new MetricRegistry();
-    collectUsageMetrics(registry, { usage: rig.monitor, quotas: undefined, namesTenants: false, areKeysProtected: () => false });
+    collectUsageMetrics(registry, {
+      usage: rig.monitor,
+      quotas: undefined,
+      namesTenants: false,
+      areKeysProtected: () => false,
+    });
     const labels = (): string[] => registry.expose().match(/(?<=^quorate_prefix_keys\{prefix=").*(?="\})/gm) ?? [];
     rig.put(300, (n) => `/junk-${n}/k`);
     rig.monitor.start();
