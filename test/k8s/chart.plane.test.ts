@@ -40,6 +40,17 @@ describe.skipIf(
 
   afterAll(() => plane?.stop());
 
+  test('compacts early in a new cluster, and an upgrade keeps the choice of an installed one', async () => {
+    const isOn = async (command: string, ...flags: string[]): Promise<boolean> => {
+      await helm(command, 'early', CHART, ...flags);
+      return (await helm('get', 'manifest', 'early')).includes('--early-compaction');
+    };
+    expect(await isOn('install')).toBe(true);
+    expect(await isOn('upgrade', '--reset-values')).toBe(true);
+    expect(await isOn('upgrade', '--set=earlyCompaction=false')).toBe(false);
+    expect(await isOn('upgrade', '--reset-values')).toBe(false);
+  });
+
   test('refuses a reinstall with another member count or TLS setting, but only once the earlier members have run', async () => {
     const install = (values: string): Promise<string> => helm('install', 'kept', CHART, `--set=${values}`);
     await install('members=5');

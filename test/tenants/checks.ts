@@ -1,6 +1,7 @@
 /** What must hold for the tenants of a round. Each check throws at the first violation. */
 import assert from 'node:assert/strict';
 import { storedObject } from '../support/kubernetes-values.ts';
+import { text } from '../support/values.ts';
 import { PARENT, type Plan } from './plan.ts';
 import type { Tenant } from './tenant.ts';
 
@@ -19,7 +20,10 @@ export async function useStore(tenant: Tenant, cycle: number): Promise<void> {
   assert.ok(created.succeeded, 'a create failed');
   await tenant.client.put({ key, value: 'updated' });
   const { kvs } = await tenant.client.range(tenant.range);
-  assert.equal(String(kvs.find((kv) => String(kv.key) === key)?.value), 'updated');
+  assert.deepEqual(
+    kvs.filter((kv) => text(kv.key) === key).map((kv) => text(kv.value)),
+    ['updated'],
+  );
   assert.equal(await tenant.watchOnce({ ...tenant.range, start_revision: created.header.revision }), undefined);
   await tenant.client.deleteRange({ key });
   await tenant.client.leaseRevoke(lease);

@@ -212,7 +212,7 @@ describe('a shortage', () => {
   test('leaves separate, bounded reserves for Leases and for deletions', async () => {
     const rig = await Rig.start();
     rig.write('/t/a/pods/default/p', 1);
-    await rig.flood('/t/a/k');
+    for (let at = 0; at < 90; at++) rig.write('/t/a/k', 10_000);
     await expect(rig.put('/t/a/pods/default/new', TERMINATING)).rejects.toThrow(SHORTAGE);
     await expect(rig.put('/t/a/leases/default/large', 5000)).rejects.toThrow(SHORTAGE);
     expect(await rig.flood('/t/a/pods/default/p', TERMINATING)).toBeGreaterThan(20);
