@@ -270,8 +270,12 @@ describe('quorate usage', () => {
     expect(JSON.stringify(own)).not.toMatch(/theirs|tenant|registry|total/);
     expect((await usage(at, '--user=root:rootpw')).total?.keys).toBe(4);
     const { body } = await http(`${server.clientUrl}/metrics`);
-    expect(body).toContain('quorate_prefix_keys{prefix="/registry/pods/"} 1\nquorate_prefix_keys{prefix="other"} 3\n');
-    expect(body).not.toContain('tenant');
+    expect(body.match(/(?<=^quorate_prefix_keys).*/gm)).toEqual([
+      '{prefix="/registry/pods/"} 1',
+      '{prefix="/theirs/"} 1',
+      '{prefix="other"} 2',
+    ]);
+    expect(body).not.toContain('tenant-7');
     // A quota's verdict would show which keys exist.
     const { options } = await anonymous.login('ann', 'annpw');
     await expectError(client.txn(guardedPut('/theirs/b', 0), options), 'PermissionDenied');

@@ -105,11 +105,11 @@ describe('thousands of junk prefixes', () => {
     expect(labels()).toEqual([]);
     await rig.finishScans();
     const first = labels();
-    expect(first).toHaveLength(101);
+    expect(first).toHaveLength(102);
     rig.put(300, (n) => `/more-${n}/k`, 100);
     widgets(rig);
     const second = labels();
-    expect(second).toHaveLength(101);
+    expect(second).toHaveLength(102);
     expect(second.filter((label) => !first.includes(label))).toEqual(['/registry/z.example.com/widgets/']);
   });
 

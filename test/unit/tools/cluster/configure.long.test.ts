@@ -132,6 +132,7 @@ describe('the table of flags', () => {
     'prefix-quota': '/registry/events/=1GiB,/jobs/=5keys',
     cors: 'https://a.example:443',
     'resource-type-quota': '25%',
+    'tenant-quota': '/tenants/=1GiB',
     'feature-gates': 'InitialCorruptCheck=true',
     'cipher-suites': 'TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256',
     'tls-max-version': 'TLS1.3',
