@@ -27,7 +27,7 @@ Except for \`to-etcd\`, they work on a read-only volume.
 
 ## Temporary files
 
-\`drill\`, \`inspect\`, \`usage\`, \`hashkv\`, and \`undo\` and \`history\` with \`--from\`, work on a copy of the database in a private directory under \`TMPDIR\` (by default \`/tmp\`). If that is not writable,
+\`drill\`, \`inspect\`, \`usage\`, \`hashkv\`, and \`undo\`, \`copy\` and \`history\` with \`--from\`, work on a copy of the database in a private directory under \`TMPDIR\` (by default \`/tmp\`). If that is not writable,
 they warn and use \`/var/tmp\` or else \`/dev/shm\`, which takes memory. \`snapshot save\` works beside its output file.
 
 The copy is removed at the end, and on SIGINT, SIGTERM, SIGHUP and SIGQUIT. **After SIGKILL or a power loss, remove the \`quorate-*\` directory yourself**: it holds all values unencrypted, Secrets included.
@@ -47,9 +47,24 @@ const USAGE = `[Emergencies](emergencies.md#the-store-fills-up) shows a report, 
 - \`-w json\` prints one line per report, with [these fields](../src/core/ports/usage-report.ts).
 `;
 
+const COPY = `[Shared stores](shared-stores.md#move-or-clone-a-tenant) has the steps. Either cluster may be etcd. \`-w json\` prints [these fields](../src/tools/cli/copy/copy.ts).
+
+- The connection options name the source cluster. They also name the destination, unless you give \`--dest-endpoints\`, which inherits only the timeouts. The user needs only the two prefixes.
+- A prefix must not end in a letter or digit, because \`/tenant-1\` also covers \`/tenant-10/\`.
+- The command reads the source three times: to check, to write and to verify. Its memory holds a few pages of keys, and one entry per lease.
+- Keys get new revisions and no history. Each lease restarts with its full TTL, and is renewed until the command ends. Keys whose lease has ended in the source are counted, and are no difference.
+- A move fails if the verification finds a key that was written or deleted since the move began. From a backup or snapshot, it sees only what that holds, and warns.
+- A clone of a running cluster reads one revision. If a compaction removes that meanwhile, read the backup instead.
+- The key \`quorate-copy-incomplete\` under the destination's prefix exists from the first write until the copy is verified. A repeated command continues if every key that it finds equals the source's. It overwrites none.
+- \`--verify\` compares keys and values, and whether each key has a lease.
+`;
+
 /** Text that follows a command's options, by the command's name. */
 export const COMMAND_NOTES: Readonly<Record<string, string>> = {
   usage: USAGE,
+  copy: COPY,
+  restore: `With \`--prefix\`, here and in \`snapshot restore\`, the new store holds only the prefix's current keys and their leases. Its revision is always raised, by default by at least a billion.
+The volume needs temporary space for the whole backup. To restore several members from a backup that is still written, give each the same \`--at-revision\`.`,
   undo: `[undo.md](undo.md) explains what it changes. \`-w json\` prints one line: a [list](../src/tools/cli/undo/list-deletions.ts), whose rows have the \`options\` that undo them, or a
 [plan](../src/tools/cli/undo/plan-report.ts), also when applying it fails. \`usage\`, \`undo\` and \`history\` write an unprintable byte of a key as \`\\xNN\` and a backslash as \`\\\\\`, and accept the same.`,
   inspect: `It also prints the [step](../ARCHITECTURE.md#start-up) that a start with default flags would take, such as \`reopen\`, \`repair\` or \`refuse\` (\`nextStart\` in JSON).

@@ -1,4 +1,4 @@
-/** A cluster for undo's tests that keeps its history in an array. Keys are text. */
+/** A cluster for the tests of undo and copy that keeps its history in an array. Keys are text. */
 import { compareBytes } from '#core/base/bytes.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
@@ -20,8 +20,11 @@ export class MemoryCluster implements Cluster {
   txnOpsMax = 128;
   /** The keys of each committed txn. */
   readonly txns: string[][] = [];
+  /** The TTL of each lease. */
+  readonly leases = new Map<bigint, number>();
   readonly #changes: Change[] = [];
   readonly #live = new Map<string, KeyValue>();
+  #grants = 0;
 
   /** Returns the new revision, as delete() does. */
   put(key: string, value: Uint8Array | string, lease = 0n): number {
@@ -73,12 +76,36 @@ export class MemoryCluster implements Cluster {
     return Promise.resolve({ first, last });
   }
 
-  commit(writes: readonly Write[]): Promise<boolean> {
-    if (writes.length > this.txnOpsMax) return Promise.reject(etcdError('TooManyOps'));
-    if (writes.some(({ key, guard }) => (this.#live.get(text(key))?.modRevision ?? 0) !== guard))
+  leaseTtl(id: bigint): Promise<number | undefined> {
+    return Promise.resolve(this.leases.get(id));
+  }
+
+  leaseKeys(id: bigint): Promise<Uint8Array[]> {
+    return Promise.resolve(this.kvs.filter(({ lease }) => lease === id).map(({ key }) => key));
+  }
+
+  grantLease(id: bigint, ttlSeconds: number): Promise<bigint> {
+    const granted = id || BigInt(1000 + ++this.#grants);
+    this.leases.set(granted, this.leases.get(granted) ?? ttlSeconds);
+    return Promise.resolve(granted);
+  }
+
+  expire(id: bigint): void {
+    this.leases.delete(id);
+    this.deleteAtOnce(...this.kvs.filter(({ lease }) => lease === id).map(({ key }) => text(key)));
+  }
+
+  get kvs(): KeyValue[] {
+    return [...this.#live.values()];
+  }
+
+  commit(writes: readonly Write[], fence?: Pick<Write, 'key' | 'guard'>): Promise<boolean> {
+    const guards = fence === undefined ? writes : [...writes, fence];
+    if (guards.length > this.txnOpsMax) return Promise.reject(etcdError('TooManyOps'));
+    if (guards.some(({ key, guard }) => (this.#live.get(text(key))?.modRevision ?? 0) !== guard))
       return Promise.resolve(false);
     this.revision++;
-    for (const { key, value } of writes) this.#write(this.revision, text(key), value, 0n);
+    for (const { key, value, lease = 0n } of writes) this.#write(this.revision, text(key), value, lease);
     this.txns.push(writes.map(({ key }) => text(key)));
     return Promise.resolve(true);
   }

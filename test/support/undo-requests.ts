@@ -26,6 +26,7 @@ export async function planOn(
     excluded: [],
     revertModified: false,
     removeNewer: false,
+    isRewind: false,
     planBytesMax: 1e9,
   };
   const plannedAt = await cluster.currentRevision();

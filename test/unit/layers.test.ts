@@ -25,6 +25,7 @@ const LEVELS: Record<string, number> = {
   'tools/doctor': 5,
   'adapters/buffers': 5,
   'adapters/x509': 5,
+  'tools/copy': 6,
   'adapters/backup': 6,
   'adapters/storage': 6,
   'adapters/peer': 6,

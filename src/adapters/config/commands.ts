@@ -47,6 +47,10 @@ export const COMMANDS = {
     description: 'list recent deletions, or bring keys back in the running cluster',
   },
   history: { usage: '<key>', description: "list a key's versions, from the live history or a continuous backup" },
+  copy: {
+    usage: '--move | --clone --prefix <prefix>',
+    description: 'copy a prefix from a cluster, a backup or a snapshot, and verify it',
+  },
   inspect: {
     usage: '<data-dir>...',
     description: 'compare the data directories of stopped members to find the newest',
@@ -69,7 +73,7 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly (keyof typeof COMM
   'Set up a cluster': ['init', 'invite', 'join', 'leave'],
   'Maintain it': ['members', 'configure', 'certs', 'can-stop'],
   'Find what is wrong': ['doctor', 'health', 'usage'],
-  'Back up': ['backups', 'drill', 'snapshot'],
+  'Back up': ['backups', 'drill', 'snapshot', 'copy'],
   'Get data back': ['undo', 'history', 'recover', 'restore'],
   'Switch from or to etcd': ['adopt', 'revert', 'to-etcd'],
   'Work on stopped data': ['inspect', 'verify', 'hashkv', 'keep-history'],

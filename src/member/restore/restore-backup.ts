@@ -152,7 +152,9 @@ async function restoreOnce(
   const { file, hasHash, revision, timeMs, voters } = await assemble(options, { store, key, signal }, chain, work);
   options.checkVoters?.(voters);
   const highest = Math.max(revision, highestRevision(generations), options.revisionSeen ?? 0);
-  const bumpRevision = exact ? 0 : highest - revision + REVISIONS_AHEAD;
+  // The source of one prefix keeps writing, and each member's restore must still arrive at the same revision.
+  const seen = options.prefix === undefined ? highest : Math.ceil(highest / REVISIONS_AHEAD) * REVISIONS_AHEAD;
+  const bumpRevision = exact ? 0 : seen - revision + REVISIONS_AHEAD;
   const markers = {
     ...options.markersFor?.(generations),
     ...ancestryOf(generations, chain.generation, revision, options.url),

@@ -11,6 +11,7 @@ import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { sha1 } from '#adapters/platform/sha1.ts';
 import { bootstrap, type Bootstrap } from '#server/raft/bootstrap.ts';
 import { startProgress } from '#adapters/platform/progress.ts';
+import { withPrefixFilter, type RowFilter } from './one-prefix.ts';
 import { BACKUP_WORK, removeRestoreWork, UNFINISHED } from './restore-work.ts';
 import { writeRestored } from './restored-database.ts';
 import { writeRestoredLog, writeRestoredSnap } from './restored-log.ts';
@@ -35,6 +36,8 @@ export interface RestoreOptions {
   readonly skipHashCheck: boolean;
   /** Amount to add to the revision. If positive, the new revision is marked as compacted. */
   readonly bumpRevision: number;
+  /** Restores only the current keys with this prefix, and their leases. Needs `bumpRevision`. */
+  readonly prefix?: Uint8Array | undefined;
   /** Restores beside unrelated files, which etcdutl refuses. An existing `member` directory or WAL is always refused. */
   readonly allowOtherFiles?: boolean | undefined;
   /** The caller holds the outer lock. */
@@ -55,6 +58,8 @@ const PASSED_OVER: ReadonlySet<string> = new Set([UNFINISHED, BACKUP_WORK, OUTER
  * interruption may be removed.
  */
 const LOG_BEGUN = 'wal-dir';
+/** The source cluster lives on, so a store with one of its prefixes must not replace its history in a backup. */
+const PART_MARKERS: Markers = { backupHistory: { began: 'restored', replaces: {} } };
 
 /** On failure, removes what it wrote and rejects with a one-line Error. */
 export function restore(options: RestoreOptions): Promise<void> {
@@ -84,7 +89,7 @@ export async function inEmptyDirectory<T>(options: RestoreOptions, body: () => P
 }
 
 async function writeDirectory(options: RestoreOptions): Promise<void> {
-  const { file, signal } = options;
+  const { file, signal, prefix, bumpRevision } = options;
   const first = bootstrapOf(options);
   const work = unfinishedIn(options.dataDir);
   work.create();
@@ -98,8 +103,13 @@ async function writeDirectory(options: RestoreOptions): Promise<void> {
       if (!options.skipHashCheck) await checkHash(file, source, (share) => advance(share / 3));
       const target = work.files.open(join(work.databaseDir, ETCD_DATABASE_FILE), 'create');
       try {
-        const onProgress = (share: number): void => advance((1 + 2 * share) / 3);
-        await writeRestored(reader, target, { first, bumpRevision: options.bumpRevision, onProgress });
+        const passes = prefix === undefined ? 1 : 2;
+        const onProgress = (): void => advance((1 + (2 * reader.pagesRead) / reader.pages / passes) / 3);
+        const write = (filter?: RowFilter): Promise<void> =>
+          writeRestored(reader, target, { first, bumpRevision, filter, onProgress });
+        await (prefix
+          ? withPrefixFilter(reader, prefix, join(work.dataDir, 'prefix.mdb'), onProgress, write)
+          : write());
         target.sync();
       } finally {
         target.close();
@@ -127,7 +137,7 @@ async function finish(options: RestoreOptions, first: Bootstrap, work: DataDirec
   const { files } = work;
   const target = new DataDirectory(files, options);
   writeRestoredSnap(files, work.databaseDir, first);
-  work.writeMarkers(options.markers ?? {});
+  work.writeMarkers(options.prefix === undefined ? (options.markers ?? {}) : PART_MARKERS);
   const withinMember = relative(target.memberDir, target.walDir);
   const isApart = withinMember.split(sep)[0] === '..';
   const log = isApart ? walDir : join(work.memberDir, withinMember);

@@ -12,6 +12,7 @@ import { DatabaseError, type DatabaseReader, type DatabaseRow } from '#adapters/
 import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
 import { GatheringFile } from '#adapters/storage/gathering-file.ts';
 import { EMPTY } from '#core/base/bytes.ts';
+import type { RowFilter } from './one-prefix.ts';
 import { bootConfState } from './restored-log.ts';
 import { mainRevision } from './snapshot-file.ts';
 
@@ -23,6 +24,8 @@ export interface RestoredDatabaseOptions {
   readonly first: Bootstrap;
   /** Amount to add to the snapshot's revision. With 0, the revision is neither bumped nor compacted. */
   readonly bumpRevision: number;
+  /** Needs a bump, whose compaction hides the gaps in the history. */
+  readonly filter?: RowFilter | undefined;
   readonly onProgress: (share: number) => void;
 }
 
@@ -45,9 +48,9 @@ export async function writeRestored(
     const found = bucket === undefined ? [] : reader.rows(bucket);
     writer.beginBucket(name);
     let last: Uint8Array | undefined;
-    for (const { key, value } of changed(name, found, options.first, raised)) {
-      writer.add(key, value);
-      last = key;
+    for (const row of changed(name, found, options.first, raised)) {
+      if (options.filter?.(name, row) !== false) writer.add(row.key, row.value);
+      last = row.key;
       if (++rows % ROWS_PER_YIELD !== 0) continue;
       options.onProgress(reader.pagesRead / reader.pages);
       await new Promise((resolve) => void setImmediate(resolve));

@@ -18,7 +18,7 @@ import {
   type Subcommand,
 } from './subcommands.ts';
 
-const CLIENT_COMMAND = /^(?:doctor|drill|usage|undo|history|snapshot save)$/;
+const CLIENT_COMMAND = /^(?:copy|doctor|drill|usage|undo|history|snapshot save)$/;
 const TEXT_ONLY_COMMAND = /^(?:verify|to-etcd|restore)$/;
 
 /** Runs the subcommand in `words` (see isSubcommand) and resolves to the exit code. */
@@ -72,9 +72,10 @@ export async function dataCommandModules(
   const { dataCommands } = await import('./data/commands.ts');
   const { backupCommands } = await import('./data/backup-commands.ts');
   const { undoCommands } = await import('./undo/commands.ts');
+  const { copyCommands } = await import('./copy/commands.ts');
   const { doctorCommands } = await import('./doctor/commands.ts');
   const { clusterCommands } = await import('./cluster/commands.ts');
-  return [dataCommands, backupCommands, undoCommands, doctorCommands, clusterCommands].flatMap((define) =>
+  return [dataCommands, backupCommands, undoCommands, copyCommands, doctorCommands, clusterCommands].flatMap((define) =>
     define(output, access, ended),
   );
 }

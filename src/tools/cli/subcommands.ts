@@ -109,6 +109,7 @@ export const DATA_COMMANDS: readonly string[] = [
   'drill',
   'undo',
   'history',
+  'copy',
   'to-etcd',
   'usage',
   'verify',

@@ -3,12 +3,14 @@ import { equalBytes } from '#core/base/bytes.ts';
 import { Code, EtcdError, isEtcdError } from '#core/base/etcd-error.ts';
 import { asError } from '#core/base/thrown.ts';
 import { CHANGED_MEANWHILE } from './compare.ts';
-import { keyAt, NOW, type Cluster } from './history.ts';
-import type { Problem, Step } from './step.ts';
+import { keyAt, NOW, type Cluster, type Write } from './history.ts';
+import type { Problem } from './step.ts';
 
 /** The default of --max-txn-ops, and two thirds of the default of --max-request-bytes. */
-const TXN_STEPS_MAX = 128;
-const TXN_BYTES_MAX = 1024 * 1024;
+export const TXN_STEPS_MAX = 128;
+export const TXN_BYTES_MAX = 1024 * 1024;
+
+type Target = Pick<Cluster, 'read' | 'commit'>;
 
 export interface Outcome {
   /** The number of steps whose key now has the planned state. */
@@ -18,7 +20,7 @@ export interface Outcome {
   error: Error | undefined;
 }
 
-export async function applyPlan(cluster: Cluster, groups: readonly (readonly Step[])[]): Promise<Outcome> {
+export async function applyPlan(cluster: Target, groups: readonly (readonly Write[])[]): Promise<Outcome> {
   const outcome: Outcome = { done: 0, problems: [], error: undefined };
   try {
     for (const batch of batches(groups)) await write(cluster, batch, outcome);
@@ -29,10 +31,10 @@ export async function applyPlan(cluster: Cluster, groups: readonly (readonly Ste
 }
 
 /** Splits a group only if it exceeds a txn by itself. */
-function* batches(groups: readonly (readonly Step[])[]): Generator<Step[]> {
-  let batch: Step[] = [];
+function* batches(groups: readonly (readonly Write[])[]): Generator<Write[]> {
+  let batch: Write[] = [];
   let bytes = 0;
-  const fits = (steps: readonly Step[]): boolean =>
+  const fits = (steps: readonly Write[]): boolean =>
     batch.length + steps.length <= TXN_STEPS_MAX && bytes + bytesOf(steps) <= TXN_BYTES_MAX;
   for (const group of groups) {
     for (const [at, step] of group.entries()) {
@@ -49,16 +51,16 @@ function* batches(groups: readonly (readonly Step[])[]): Generator<Step[]> {
 }
 
 /** The key is in both the guard and the operation. */
-function bytesOf(steps: readonly Step[]): number {
+function bytesOf(steps: readonly Write[]): number {
   return steps.reduce((sum, { key, value }) => sum + 2 * key.length + (value?.length ?? 0), 0);
 }
 
-async function write(cluster: Cluster, steps: readonly Step[], outcome: Outcome): Promise<void> {
+async function write(cluster: Target, steps: readonly Write[], outcome: Outcome): Promise<void> {
   const result = await cluster.commit(steps).catch((error: unknown) => {
     if (isTooLarge(error)) return 'too large' as const;
     throw error;
   });
-  const [step] = steps as [Step];
+  const [step] = steps as [Write];
   if (result === true) {
     outcome.done += steps.length;
   } else if (steps.length > 1) {
@@ -83,7 +85,7 @@ function isTooLarge(error: unknown): boolean {
   );
 }
 
-async function isAsPlanned(cluster: Cluster, { key, value }: Step): Promise<boolean> {
+async function isAsPlanned(cluster: Target, { key, value }: Write): Promise<boolean> {
   const live = await keyAt(cluster, key, NOW);
   return live === undefined || value === undefined ? live === value : equalBytes(live.value, value);
 }

@@ -3,7 +3,9 @@ import { copyBytes, equalBytes } from '#core/base/bytes.ts';
 import type { KeyValue } from '#core/gen/mvccpb.ts';
 import { NOW, versionIfHeld } from './history.ts';
 import {
+  isLeaseObject,
   isOpaque,
+  isSameObject,
   isStorage,
   isTerminating,
   objectInfo,
@@ -11,6 +13,7 @@ import {
   skipReason,
   type SkipReason,
 } from './objects.ts';
+import { holdsRecreatedClaim, losesNamespace } from './newer-objects.ts';
 import { applyExclusions, checkPlanSize, ENTRY_BYTES, type UndoRequest } from './request.ts';
 import { versionBeforeDeletion } from './rewind.ts';
 import { underRoot, type Scope } from './scope.ts';
@@ -76,7 +79,9 @@ function isWanted({ removeNewer, revertModified }: UndoRequest, pair: Pair): boo
 
 async function decideNewer(request: UndoRequest, live: KeyValue): Promise<Decision> {
   const reason = await skipReason(request.cluster, NOW, request.scope, live);
-  return reason ?? (request.removeNewer ? stepFor(request, undefined, live) : 'newer');
+  if (reason !== undefined || !request.removeNewer) return reason ?? 'newer';
+  if (isLeaseObject(request.scope, live.key) && !(await losesNamespace(request, live))) return 'liveLease';
+  return (await holdsRecreatedClaim(request, live)) ? 'boundVolume' : stepFor(request, undefined, live);
 }
 
 async function decide(
@@ -90,10 +95,11 @@ async function decide(
   const reason = await skipReason(history, revision, scope, earlier);
   if (reason !== undefined) return reason;
   if (live !== undefined && live.lease !== 0n) return 'lease';
+  if (live !== undefined && isLeaseObject(scope, live.key)) return 'liveLease';
   if (live !== undefined && !request.revertModified) return judgeExisting(request, earlier, live);
-  const isObject = objectInfo(scope, earlier) !== undefined;
-  const wanted = isObject ? await versionBeforeDeletion(history, earlier) : earlier;
-  if (isObject && isTerminating(wanted.value)) return problem(earlier, HISTORY_TOO_SHORT);
+  const takesDeletionBack = !request.isRewind && objectInfo(scope, earlier) !== undefined;
+  const wanted = takesDeletionBack ? await versionBeforeDeletion(history, earlier) : earlier;
+  if (takesDeletionBack && isTerminating(wanted.value)) return problem(earlier, HISTORY_TOO_SHORT);
   if (live !== undefined && equalBytes(live.value, wanted.value)) return 'restored';
   if (live !== undefined && isOtherStorage(scope, earlier, live)) return problem(live, OTHER_STORAGE);
   return stepFor(request, wanted, live);
@@ -121,13 +127,6 @@ async function judgeExisting({ cluster, scope }: UndoRequest, earlier: KeyValue,
   if (object?.resource === 'configmaps' && object.name === 'kube-root-ca.crt') return 'managed';
   if (isOtherStorage(scope, earlier, live)) return problem(live, OTHER_STORAGE);
   return problem(live, 'was created again with another value: --revert-modified replaces it');
-}
-
-function isSameObject(scope: Scope, earlier: KeyValue, live: KeyValue): boolean {
-  const uid = objectInfo(scope, live)?.metadata?.uid ?? '';
-  return (
-    live.createRevision === earlier.createRevision || (uid !== '' && uid === objectInfo(scope, earlier)?.metadata?.uid)
-  );
 }
 
 /** Kubernetes reclaims a volume whose claim has another UID than the volume records. */

@@ -19,11 +19,11 @@ export async function* statePairs(request: UndoRequest, findings: Findings): Asy
     let isEmpty = true;
     for await (const pair of pairsOf(request, part, revision)) {
       isEmpty &&= pair.earlier === undefined;
-      warnIfTerminating(scope, pair, findings);
+      if (!request.isRewind) warnIfTerminating(scope, pair, findings);
       yield pair;
     }
     // Removing a namespace's keys would bypass its finalizers, and leave its Pods behind.
-    if (isEmpty && (!request.removeNewer || name !== undefined)) {
+    if (isEmpty && (!request.removeNewer || request.isRewind || name !== undefined)) {
       const advice = name === undefined ? 'check the name' : `check the name ${name} and --etcd-prefix`;
       throw new Error(
         `no such keys existed at revision ${revision}: ${advice}, or choose a revision before the deletion`,
@@ -40,7 +40,7 @@ export async function* statePairs(request: UndoRequest, findings: Findings): Asy
 
 async function revisionFor(request: UndoRequest, name: string | undefined, findings: Findings): Promise<number> {
   const { history, scope, revision: requested } = request;
-  if (name === undefined) return requested;
+  if (name === undefined || request.isRewind) return requested;
   const { revision, isProven } = await revisionBeforeTermination(
     history,
     scope.root,

@@ -50,12 +50,13 @@ export interface Write {
   readonly value: Uint8Array | undefined;
   /** The mod revision that the key must have; 0 if it must not exist. */
   readonly guard: number;
+  readonly lease?: bigint;
 }
 
 export interface Cluster extends History {
   currentRevision(): Promise<number>;
-  /** One txn. Resolves to false, with nothing written, if any guard fails. */
-  commit(writes: readonly Write[]): Promise<boolean>;
+  /** One txn. Resolves to false, with nothing written, if any guard fails. `fence` guards a key without writing it. */
+  commit(writes: readonly Write[], fence?: Pick<Write, 'key' | 'guard'>): Promise<boolean>;
 }
 
 /** As a revision of a Cluster: the newest one. */
@@ -81,7 +82,11 @@ export function inRange({ key: start, rangeEnd }: KeyRange, key: Uint8Array): bo
   return compareBytes(key, start) >= 0 && (equalBytes(rangeEnd, UNBOUNDED) || compareBytes(key, rangeEnd) < 0);
 }
 
-export async function keyAt(history: History, key: Uint8Array, revision: number): Promise<KeyValue | undefined> {
+export async function keyAt(
+  history: Pick<History, 'read'>,
+  key: Uint8Array,
+  revision: number,
+): Promise<KeyValue | undefined> {
   return (await history.read(singleKey(key), revision, 1))[0];
 }
 
@@ -127,7 +132,11 @@ export function detached(kv: KeyValue): KeyValue {
 }
 
 /** Reads a range in pages of about PAGE_BYTES, as estimated from the previous page. */
-export async function* scan(history: History, range: KeyRange, revision: number): AsyncGenerator<KeyValue> {
+export async function* scan(
+  history: Pick<History, 'read'>,
+  range: KeyRange,
+  revision: number,
+): AsyncGenerator<KeyValue> {
   let { key } = range;
   for (let limit = PAGE_KEYS_FIRST; ;) {
     const page = await history.read({ key, rangeEnd: range.rangeEnd }, revision, limit);

@@ -1,5 +1,5 @@
 /** Finds what writing a Kubernetes object's key does not bring back: a Service's addresses and a volume's contents. */
-import { equalBytes } from '#core/base/bytes.ts';
+import { equalBytes, toBinaryString } from '#core/base/bytes.ts';
 import { keyText, safeText } from '#core/base/key-text.ts';
 import { readObject } from '#core/kubernetes/fields.ts';
 import { keyAt, NOW, scan, withPrefix, type Cluster } from './history.ts';
@@ -9,7 +9,7 @@ import type { Problem, Step } from './step.ts';
 
 /**
  * The Services that must not be written, because another Service now has their cluster IP or node port. Undo bypasses
- * the API server's allocator, so nothing else would prevent the collision.
+ * the API server's allocator, so nothing else would prevent the collision. A Service that the plan removes holds nothing.
  */
 export async function reusedAddresses(
   cluster: Cluster,
@@ -23,8 +23,9 @@ export async function reusedAddresses(
     ),
   );
   if (wanted.size === 0) return reused;
+  const removed = new Set(steps.filter(({ action }) => action === 'remove').map(({ key }) => toBinaryString(key)));
   for await (const { key, value } of scan(cluster, withPrefix(registryKey(scope, 'services/specs/')), NOW)) {
-    for (const address of addressesOf(value)) {
+    for (const address of removed.has(toBinaryString(key)) ? [] : addressesOf(value)) {
       const step = wanted.get(address);
       if (step === undefined || equalBytes(step.key, key)) continue;
       const reason = `its ${safeText(address)} now belongs to ${keyText(key)}: delete that Service and repeat the undo, or create this one anew`;

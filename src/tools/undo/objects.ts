@@ -16,9 +16,11 @@ export interface ObjectInfo extends ObjectKey {
 /** Why a key is deliberately left as it is. Each text follows a count in the plan. */
 export const SKIPPED = {
   lease: 'attached to a lease',
+  liveLease: 'Leases, which their holders renew',
   event: 'Events',
   managed: 'Pods, Endpoints and other objects that their controllers maintain',
   opaquePod: 'encrypted Pods; those without a controller do not come back',
+  boundVolume: 'volumes of the claims that were created again',
   internal: "the API server's own bookkeeping",
   excluded: 'excluded',
   otherDeletion: 'deleted separately; undo lists those deletions without --deletion and --to-revision',
@@ -38,6 +40,13 @@ export function objectInfo({ root }: Scope, { key, value }: KeyValue): ObjectInf
   return parsed && { ...parsed, metadata: metadataOf(value) };
 }
 
+export function isSameObject(scope: Scope, earlier: KeyValue, live: KeyValue): boolean {
+  const uid = objectInfo(scope, live)?.metadata?.uid ?? '';
+  return (
+    live.createRevision === earlier.createRevision || (uid !== '' && uid === objectInfo(scope, earlier)?.metadata?.uid)
+  );
+}
+
 export function isTerminating(value: Uint8Array): boolean {
   return metadataOf(value)?.deletionSeconds !== undefined;
 }
@@ -53,6 +62,11 @@ export function isNamespaceDefault({ resource, name }: ObjectKey): boolean {
   return (
     (resource === 'serviceaccounts' && name === 'default') || (resource === 'configmaps' && name === 'kube-root-ca.crt')
   );
+}
+
+/** A Lease object, as opposed to a key with a lease. Changing one would depose its holder, or mark its Node as lost. */
+export function isLeaseObject({ root }: Scope, key: Uint8Array): boolean {
+  return parseKey(key, root)?.resource === 'leases';
 }
 
 export function isStorage(object: ObjectKey | undefined): boolean {

@@ -23,15 +23,17 @@ const WORKLOADS = [
   'statefulsets',
 ];
 
-export function orderSteps(steps: readonly Step[]): Step[][] {
+/** `removesFirst` frees the space that the writes need under a quota. Running controllers would refill it. */
+export function orderSteps(steps: readonly Step[], removesFirst: boolean): Step[][] {
   const writes = steps.filter(({ action }) => action !== 'remove');
   const hasOpaque = writes.some(({ object, value }) => object !== undefined && value !== undefined && isOpaque(value));
   const rank = (step: Step): number => rankOf(step, hasOpaque);
   writes.sort((a, b) => rank(a) - rank(b) || a.createRevision - b.createRevision);
   const removals = steps
     .filter(({ action }) => action === 'remove')
-    .sort((a, b) => b.createRevision - a.createRevision);
-  return [...groupByOwner(writes), ...removals.map((step) => [step])];
+    .sort((a, b) => b.createRevision - a.createRevision)
+    .map((step) => [step]);
+  return removesFirst ? [...removals, ...groupByOwner(writes)] : [...groupByOwner(writes), ...removals];
 }
 
 function rankOf({ object }: Step, hasOpaque: boolean): number {

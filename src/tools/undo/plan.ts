@@ -2,9 +2,11 @@
 import { toBinaryString } from '#core/base/bytes.ts';
 import { keyText, safeText } from '#core/base/key-text.ts';
 import { compareStates } from './compare.ts';
+import { controllersOf } from './controllers.ts';
 import { deletionPairs } from './deleted-keys.ts';
 import { statePairs } from './earlier-state.ts';
 import { hasAllocations, lostVolumes, reusedAddresses, written } from './losses.ts';
+import { removalAdvice } from './newer-objects.ts';
 import { isOpaque, isStorage } from './objects.ts';
 import { orderSteps } from './order.ts';
 import { checkPrerequisites } from './prerequisites.ts';
@@ -16,6 +18,8 @@ export interface Plan extends Readonly<Omit<Findings, 'unproven' | 'unusedExclus
   readonly groups: readonly (readonly Step[])[];
   /** Whether the garbage collector may delete recreated objects again, unless it has been restarted. */
   readonly mayHaveOwned: boolean;
+  /** For a rewind of Kubernetes objects: the controllers to stop. Safe to print. */
+  readonly controllers: readonly string[] | undefined;
   /** What the operator must do once the plan is applied. */
   readonly afterwards: readonly string[];
 }
@@ -51,7 +55,8 @@ export async function planUndo(request: UndoRequest): Promise<Plan> {
   const unproven = new Set(findings.unproven.map(toBinaryString));
   return {
     ...findings,
-    groups: orderSteps(steps),
+    groups: orderSteps(steps, request.isRewind),
+    controllers: request.isRewind ? await controllersOf(request) : undefined,
     problems: [
       ...findings.problems,
       ...reused.values(),
@@ -64,13 +69,14 @@ export async function planUndo(request: UndoRequest): Promise<Plan> {
         findings.unusedExclusions,
         (prefix) => `--exclude ${keyText(prefix)} has no effect: no selected key has this prefix`,
       ),
-      ...ownerWarnings(request, writes),
+      ...(request.isRewind ? [] : ownerWarnings(request, writes)),
       ...encryptionWarnings(request, writes, findings),
     ],
     mayHaveOwned: writes.some((step) => isOpaqueObject(step) || (step.object?.metadata?.owners.length ?? 0) > 0),
     afterwards: [
-      ...(writes.some(({ replacesObject }) => replacesObject) ? [REPLACED_OWNERS] : []),
+      ...(!request.isRewind && writes.some(({ replacesObject }) => replacesObject) ? [REPLACED_OWNERS] : []),
       ...(hasAllocations(writes) ? [ALLOCATIONS] : []),
+      ...removalAdvice(steps),
     ],
   };
 }
@@ -96,13 +102,13 @@ function orphansOf(writes: readonly Step[]): Step[] {
   });
 }
 
-function encryptionWarnings({ scope }: UndoRequest, writes: readonly Step[], findings: Findings): string[] {
+function encryptionWarnings({ scope, isRewind }: UndoRequest, writes: readonly Step[], findings: Findings): string[] {
   const opaque = writes.filter(isOpaqueObject);
   if (opaque.length === 0) return [];
   const limits = [
     `${opaque.length} of the values are encrypted or in an unknown encoding, and are written byte for byte: the API server must still have their keys`,
   ];
-  if (scope.namespaces.length === 0 || findings.hasUncheckedVersions === true)
+  if (!isRewind && (scope.namespaces.length === 0 || findings.hasUncheckedVersions === true))
     limits.push(
       'an encrypted object is deleted again if it had a deletionTimestamp or its owners are gone: undo cannot check that',
     );

@@ -39,7 +39,11 @@ async function checkContainer(request: UndoRequest, container: Container, findin
   const { cluster, history, scope } = request;
   const key = containerKey(scope.root, container);
   const text = safeText(containerText(container));
-  if (await showsTermination(cluster, scope.root, container, NOW)) {
+  // A rewind also restores the objects that were about to be deleted, or had outlived their container.
+  const wasActive = async (): Promise<boolean> =>
+    (await keyAt(history, key, findings.revision)) !== undefined &&
+    !(await showsTermination(history, scope.root, container, findings.revision));
+  if ((await showsTermination(cluster, scope.root, container, NOW)) && (!request.isRewind || (await wasActive()))) {
     const revert =
       container.resource === NAMESPACES
         ? 'stop kube-controller-manager and use --namespace with --revert-modified'

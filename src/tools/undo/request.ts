@@ -25,6 +25,8 @@ export interface UndoRequest {
   readonly plannedAt: number;
   readonly revertModified: boolean;
   readonly removeNewer: boolean;
+  /** With both of those: the exact state, including the deletions that were under way. The controllers are stopped. */
+  readonly isRewind: boolean;
   /** The limit of the plan's memory. */
   readonly planBytesMax: number;
 }

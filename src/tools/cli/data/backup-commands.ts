@@ -12,9 +12,17 @@ import { COMMANDS } from '#adapters/config/commands.ts';
 import type { DirectoryAccess } from '#core/ports/directory-access.ts';
 import { openForReading } from '../../cluster/read-backup.ts';
 import type { Output } from '../subcommands.ts';
-import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, type Args } from './command-parts.ts';
+import {
+  BadArguments,
+  guarded,
+  newMember,
+  NEW_MEMBER_OPTIONS,
+  pastTimeMs,
+  text,
+  WITHOUT_USERS,
+  type Args,
+} from './command-parts.ts';
 import { withLocalBackup } from './local-backup.ts';
-import { parseTimeMs } from './parse-time.ts';
 import type { BackedUpState, RestoreBackupOptions, Restored } from '#member/restore/restore-backup.ts';
 import { exitOnSignal } from '../temporary-files.ts';
 
@@ -126,7 +134,7 @@ const RESTORE_OPTIONS: Record<string, Options> = {
   from: { type: 'string', demandOption: true, describe: 'the backup URL, as in --backup-to' },
   'key-file': KEY_OPTION,
   'at-revision': { type: 'number', describe: 'the state at this revision' },
-  'at-time': { type: 'string', describe: 'the state at a time, as 2026-12-17T17:45:00Z' },
+  'at-time': { type: 'string', describe: 'the state at a time, as 2026-12-17T17:45:00Z or 10m (ago)' },
   generation: GENERATION_OPTION,
   exact: {
     type: 'boolean',
@@ -150,6 +158,8 @@ function restoring(
         await guarded(output, async () => {
           const target = targetOf(args, 'at');
           const member = newMember(args);
+          if (member.prefix !== undefined && args['exact'] === true)
+            throw new BadArguments('--prefix always raises the revision: leave out --exact');
           return withBackupAt(text(args, 'from'), output, async (store) => {
             const { restoreBackup } = await import('#member/restore/restore-backup.ts');
             const exact = args['exact'] === true;
@@ -158,7 +168,7 @@ function restoring(
             const options = { ...member, ...keys, store, url: text(args, 'from'), target, exact };
             const restored = await restoreBackup({ ...options, access: await access() });
             for (const warning of restored.warnings) output.error(`Warning: ${warning}`);
-            return restoredText(restored, member.dataDir);
+            return [restoredText(restored, member.dataDir), ...(member.prefix ? [WITHOUT_USERS] : [])].join('\n');
           });
         }),
       );
@@ -232,7 +242,7 @@ export function targetOf(args: Args, preposition: 'at' | 'to'): Target {
   const generation = text(args, 'generation');
   const [revision, time] = [`${preposition}-revision`, `${preposition}-time`];
   if (revision in args && time in args) throw new BadArguments(`only one of --${revision} and --${time} can be set`);
-  if (time in args) return { generation, timeMs: timeMsOf(args, time) };
+  if (time in args) return { generation, timeMs: pastTimeMs(args, time) };
   return revision in args ? { generation, revision: revisionOf(args, revision) } : { generation };
 }
 
@@ -240,14 +250,4 @@ export function revisionOf(args: Args, name: string): number {
   const revision = args[name];
   if (typeof revision === 'number' && Number.isSafeInteger(revision) && revision > 0) return revision;
   throw new BadArguments(`invalid argument for --${name}: a whole number above 0`);
-}
-
-function timeMsOf(args: Args, name: string): number {
-  const time = text(args, name);
-  const timeMs = parseTimeMs(time);
-  if (timeMs !== undefined) return timeMs;
-  throw new BadArguments(
-    `invalid argument ${JSON.stringify(time)} for --${name}: expected a valid date and time with its zone, ` +
-      'such as 2026-12-17T17:45:00Z or "2026-12-17 23:15:00 +0530"',
-  );
 }

@@ -11,6 +11,7 @@ import {
   text,
   valueOf,
   warnOfNoEffect,
+  WITHOUT_USERS,
   type Args,
 } from './command-parts.ts';
 import { connectionOptions, connectionSettings } from '../client/options.ts';
@@ -239,8 +240,15 @@ async function restoreSnapshot(args: Args, output: Output): Promise<string> {
   const file = text(args, 'filename');
   const member = newMember(args);
   exitOnSignal();
-  await restore({ ...member, file, skipHashCheck: args['skip-hash-check'] === true, bumpRevision });
-  return `Snapshot ${file} restored to ${member.dataDir}`;
+  const skipHashCheck = args['skip-hash-check'] === true;
+  const { REVISIONS_AHEAD } = await import('#member/restore/restore-backup.ts');
+  await restore({
+    ...member,
+    file,
+    skipHashCheck,
+    bumpRevision: bumpRevision || (member.prefix ? REVISIONS_AHEAD : 0),
+  });
+  return [`Snapshot ${file} restored to ${member.dataDir}`, ...(member.prefix ? [WITHOUT_USERS] : [])].join('\n');
 }
 
 function wholeNumber(args: Args, name: string): number {

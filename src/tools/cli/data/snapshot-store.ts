@@ -3,10 +3,9 @@
  * directory. Memory use thus does not grow with the number of keys.
  */
 import { join } from 'node:path';
-import { MvccStore } from '#core/mvcc/store.ts';
-import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
-import { fillDatabase } from '#adapters/storage/bbolt/fill-database.ts';
-import { openDatabase } from '#adapters/storage/database/open.ts';
+import type { MvccStore } from '#core/mvcc/store.ts';
+import { BucketRows } from '#adapters/storage/bbolt/bucket-rows.ts';
+import { withScratchStore } from '#adapters/storage/bbolt/scratch-store.ts';
 import { startProgress } from '#adapters/platform/progress.ts';
 import { withTemporaryDirectory } from '../temporary-files.ts';
 import { withDatabase } from '#member/restore/snapshot-file.ts';
@@ -23,19 +22,17 @@ export async function withSnapshotStore<T>(
     return await withTemporaryDirectory(
       'snapshot',
       (dir) =>
-        withDatabase(path, async (reader) => {
-          const copy = openDatabase({ path: join(dir, 'copy.mdb'), noSync: true, noJournal: true });
-          let buffer: WriteBuffer | undefined;
-          try {
-            await fillDatabase(reader, copy, (share) => progress.update(share));
-            progress.stop();
-            buffer = new WriteBuffer(copy);
-            return await read(new MvccStore(buffer));
-          } finally {
-            buffer?.close();
-            copy.close();
-          }
-        }),
+        withDatabase(path, (reader) =>
+          withScratchStore(
+            new BucketRows(reader),
+            join(dir, 'copy.mdb'),
+            (share) => progress.update(share),
+            (store) => {
+              progress.stop();
+              return read(store);
+            },
+          ),
+        ),
       workDir,
     );
   } finally {

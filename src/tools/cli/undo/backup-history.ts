@@ -70,6 +70,11 @@ export class BackupHistory implements History {
     return this.#replayed?.store.isAtHand(revision) === true;
   }
 
+  /** In the state that was read last. */
+  leaseTtl(id: bigint): number | undefined {
+    return this.#replayed?.store.leaseTtl(id);
+  }
+
   async read(range: KeyRange, revision: number, limit: number): Promise<KeyValue[]> {
     const store = (this.isAtHand(revision) ? this.#replayed?.store : undefined) ?? (await this.#replayTo(revision));
     return store.read(range, revision, limit);

@@ -20,13 +20,17 @@ export async function capacityWarnings(
 ): Promise<string[]> {
   const writes = steps.filter(({ action }) => action !== 'remove');
   if (writes.length === 0) return [];
+  const freed = steps.slice(
+    0,
+    steps.findIndex(({ action }) => action !== 'remove'),
+  );
   const alarms = async (): Promise<string[]> =>
     (await cluster.alarms()).includes(AlarmType.NOSPACE) ? [NO_SPACE] : [];
   const quotas = async (): Promise<string[]> => {
     const report = await ifPermitted(cluster.usage(''));
-    if (report !== undefined) return [...quotaWarnings(report, writes)];
+    if (report !== undefined) return [...quotaWarnings(report, writes, freed)];
     const unchecked = `quotas on shorter prefixes than ${keyText(prefix)} cannot be checked: permission denied`;
-    return [...quotaWarnings(await cluster.usage(keyText(prefix)), writes), unchecked];
+    return [...quotaWarnings(await cluster.usage(keyText(prefix)), writes, freed), unchecked];
   };
   return [...(await attempt('alarms', alarms)), ...(await attempt('quotas', quotas))];
 }
@@ -41,13 +45,19 @@ async function attempt(what: string, check: () => Promise<string[]>): Promise<st
   }
 }
 
-function* quotaWarnings({ quotas = [], database }: UsageReport, writes: readonly Step[]): Generator<string> {
+/** `freed`: the removals that precede the writes. Their sizes are unknown, so a quota on their prefix is not judged. */
+function* quotaWarnings(
+  { quotas = [], database }: UsageReport,
+  writes: readonly Step[],
+  freed: readonly Step[],
+): Generator<string> {
   const bytesOf = (steps: readonly Step[]): number =>
     steps.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
   if (database?.quotaBytes !== undefined && database.usedBytes + bytesOf(writes) > database.quotaBytes)
     yield 'with these writes the database exceeds --quota-backend-bytes, which raises the NOSPACE alarm';
   for (const { prefix, unit, used, limit } of quotas) {
     const covered = keyOfText(prefix);
+    if (freed.some(({ key }) => startsWithBytes(key, covered))) continue;
     const created = writes.filter(({ action, key }) => action === 'recreate' && startsWithBytes(key, covered));
     const added = unit === 'keys' ? created.length : bytesOf(created);
     if (added === 0 || used + added <= limit) continue;

@@ -19,10 +19,11 @@ const UNDO_OPTIONS: Record<string, Options> = {
   exclude: { type: 'string', describe: 'leave out the keys with this prefix; can be repeated' },
   limit: { type: 'number', defaultDescription: String(ROWS_DEFAULT), describe: 'how many deletions to list' },
   'to-revision': { type: 'number', describe: 'the state at this revision' },
-  'to-time': { type: 'string', describe: 'with --from: the state at a time, as 2026-12-17T17:45:00Z' },
+  'to-time': { type: 'string', describe: 'with --from: the state at a time, as 2026-12-17T17:45:00Z or 10m (ago)' },
   apply: { type: 'boolean', describe: 'carry out the plan; without it, nothing changes' },
   'revert-modified': { type: 'boolean', describe: 'also revert keys that have another value now' },
   'remove-newer': { type: 'boolean', describe: 'also remove keys that were created since' },
+  rewind: { type: 'boolean', describe: 'return the keys to their exact state: recreate, revert and remove' },
   'planned-at': { type: 'number', describe: 'neither revert nor remove keys that were written after this revision' },
   'etcd-prefix': { type: 'string', defaultDescription: 'detected', describe: "kube-apiserver's --etcd-prefix" },
   'allow-other-cluster': {

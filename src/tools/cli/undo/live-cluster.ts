@@ -1,20 +1,27 @@
-/** A running quorate or etcd cluster, as undo and the drill use it. All calls but `usage` are etcd's. */
+/** A running quorate or etcd cluster, as undo, copy and the drill use it. All calls but `usage` are etcd's. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import { Code, EtcdError, isEtcdError } from '#core/base/etcd-error.ts';
 import { decodeKeyValue, type KeyValue } from '#core/gen/mvccpb.ts';
 import {
   CompareResult,
   CompareTarget,
   decodeAlarmResponse,
   decodeHashKVResponse,
+  decodeLeaseGrantResponse,
+  decodeLeaseTimeToLiveResponse,
   decodeMemberListResponse,
   decodeRangeResponse,
   decodeStatusResponse,
   decodeTxnResponse,
   encodeHashKVRequest,
+  encodeLeaseGrantRequest,
+  encodeLeaseKeepAliveRequest,
+  encodeLeaseTimeToLiveRequest,
   encodeRangeRequest,
   encodeTxnRequest,
   type HashKVResponse,
+  type LeaseTimeToLiveRequestInit,
+  type LeaseTimeToLiveResponse,
   type StatusResponse,
 } from '#core/gen/rpc.ts';
 import { EMPTY } from '#core/base/bytes.ts';
@@ -96,19 +103,50 @@ export class LiveCluster implements Cluster {
     return watchHistory(this.#connection, query, await this.currentRevision(), visit);
   }
 
-  async commit(writes: readonly Write[]): Promise<boolean> {
+  async commit(writes: readonly Write[], fence?: Pick<Write, 'key' | 'guard'>): Promise<boolean> {
     const request = encodeTxnRequest({
-      compare: writes.map(({ key, guard }) => ({
+      compare: [...writes, ...(fence === undefined ? [] : [fence])].map(({ key, guard }) => ({
         key,
         target: CompareTarget.MOD,
         result: CompareResult.EQUAL,
         modRevision: guard,
       })),
-      success: writes.map(({ key, value }) =>
-        value === undefined ? { requestDeleteRange: { key } } : { requestPut: { key, value } },
+      success: writes.map(({ key, value, lease = 0n }) =>
+        value === undefined ? { requestDeleteRange: { key } } : { requestPut: { key, value, lease } },
       ),
     });
     return decodeTxnResponse(await this.#call('KV/Txn', request)).succeeded;
+  }
+
+  /** The granted TTL in seconds; undefined if there is no such lease. */
+  async leaseTtl(ID: bigint): Promise<number | undefined> {
+    const { grantedTTL } = await this.#timeToLive({ ID });
+    return grantedTTL > 0 ? grantedTTL : undefined;
+  }
+
+  async leaseKeys(ID: bigint): Promise<Uint8Array[]> {
+    return (await this.#timeToLive({ ID, keys: true })).keys;
+  }
+
+  /** With an ID of 0, the cluster chooses one. */
+  async grantLease(ID: bigint, TTL: number): Promise<bigint> {
+    try {
+      return decodeLeaseGrantResponse(await this.#call('Lease/LeaseGrant', encodeLeaseGrantRequest({ ID, TTL }))).ID;
+    } catch (error) {
+      if (ID !== 0n && isEtcdError(error, 'LeaseExist')) return ID;
+      throw error;
+    }
+  }
+
+  /** A keep-alive stream with one request has the form of a unary call. */
+  async renewLease(ID: bigint): Promise<void> {
+    await this.#call('Lease/LeaseKeepAlive', encodeLeaseKeepAliveRequest({ ID }));
+  }
+
+  async #timeToLive(request: LeaseTimeToLiveRequestInit): Promise<LeaseTimeToLiveResponse> {
+    return decodeLeaseTimeToLiveResponse(
+      await this.#call('Lease/LeaseTimeToLive', encodeLeaseTimeToLiveRequest(request)),
+    );
   }
 
   /** Every call may be repeated: the guards of a committed txn fail the second time. */

@@ -66,9 +66,17 @@ export function planReport({ args, options }: UndoContext, plan: SourcedPlan, pl
         ...selectionWords({ ...related, withDependents: related.reason === 'dependents', namesRoot: true }, revision),
       ],
     })),
-    before: plan.mayHaveOwned ? [RESTART_BEFORE] : [],
+    before: adviceBefore(plan),
     afterwards,
   };
+}
+
+function adviceBefore({ controllers, mayHaveOwned }: SourcedPlan): string[] {
+  if (controllers === undefined) return mayHaveOwned ? [RESTART_BEFORE] : [];
+  return [
+    'Stop these controllers, and any other that writes to this cluster, until the rewind is done. Its API servers keep running.',
+    ...controllers.map((controller) => `    ${controller}`),
+  ];
 }
 
 export function reportedProblem({ key, reason }: Problem): ReportedProblem {

@@ -62,8 +62,9 @@ async function planFrom(
     excluded,
     plannedAt,
     withDependents: isSet(args, 'with-dependents'),
-    revertModified: isSet(args, 'revert-modified'),
-    removeNewer: isSet(args, 'remove-newer'),
+    revertModified: options.isRewind || isSet(args, 'revert-modified'),
+    removeNewer: options.isRewind || isSet(args, 'remove-newer'),
+    isRewind: options.isRewind,
     planBytesMax: PLAN_BYTES_MAX,
   };
   for (let root = await chosenRoot(); ;) {
@@ -121,7 +122,7 @@ function planFromSnapshot(context: PlanContext, path: string): Promise<SourcedPl
       if (!isEtcdError(error, 'Compacted')) throw error;
       throw new Error(`${holds}, and the deletion began earlier: use an older snapshot`, { cause: error });
     });
-    if (deletion !== undefined) return plan;
+    if (deletion !== undefined || context.options.isRewind) return plan;
     const warning =
       `every key in scope that was deleted since revision ${revision} returns with the snapshot's value, ` +
       'also if it was deleted on purpose: --exclude omits keys';

@@ -1,6 +1,8 @@
 /** The history in a local MVCC store: an opened snapshot file, or a replayed backup. */
 import { rangeOf } from '#core/apply/range-of.ts';
+import { decodeLease } from '#core/gen/leasepb.ts';
 import { decodeKeyValue, type KeyValue } from '#core/gen/mvccpb.ts';
+import { leaseTableKey } from '#core/lease/lease-table.ts';
 import type { MvccStore } from '#core/mvcc/store.ts';
 import { replayedStore } from '#member/offline/replayed-store.ts';
 import type { ReplayedStore } from '#core/ports/directory-access.ts';
@@ -33,6 +35,12 @@ export class StoreHistory implements History {
       const { kvs } = this.#store.range({ ...rangeOf(key, rangeEnd), revision, limit });
       resolve(kvs.map((kv) => decodeKeyValue(kv)));
     });
+  }
+
+  /** The granted TTL in seconds; undefined if the last revision has no such lease. */
+  leaseTtl(id: bigint): number | undefined {
+    const row = this.#store.reader.get('lease', leaseTableKey(id));
+    return row && decodeLease(row).TTL;
   }
 
   changes(query: ChangeQuery, visit: (change: Change) => void): Promise<RevisionSpan> {

@@ -7,7 +7,7 @@ import type { Keys } from '../../undo/scope.ts';
 import { DIRECT, parseSelector, selectorText, type Selector } from '../../undo/selector.ts';
 import { CLIENT_FLAGS } from '../client/flags.ts';
 import { revisionOf, targetOf } from '../data/backup-commands.ts';
-import { BadArguments, text, valueOf, warnOfNoEffect, type Args } from '../data/command-parts.ts';
+import { BadArguments, text, valueOf, warnOfNoEffect, wholePrefix, type Args } from '../data/command-parts.ts';
 import type { Output } from '../subcommands.ts';
 import { ROWS_DEFAULT } from './defaults.ts';
 import { snapshotPath } from './sources.ts';
@@ -22,6 +22,7 @@ export interface UndoOptions {
   readonly target: Target | undefined;
   readonly plannedAt: number | undefined;
   readonly rowsMax: number;
+  readonly isRewind: boolean;
 }
 
 /** The options that a follow-up command inherits. Secrets are never printed. */
@@ -34,6 +35,7 @@ const INHERITED = [
   'exclude',
   'revert-modified',
   'remove-newer',
+  'rewind',
 ];
 
 export function undoOptions(args: Args, output: Output): UndoOptions {
@@ -48,7 +50,13 @@ export function undoOptions(args: Args, output: Output): UndoOptions {
     target: checkedTarget(args, deletion),
     plannedAt: 'planned-at' in args ? revisionOf(args, 'planned-at') : undefined,
     rowsMax: 'limit' in args ? revisionOf(args, 'limit') : ROWS_DEFAULT,
+    isRewind: isSet(args, 'rewind'),
   };
+  if (options.isRewind) {
+    if (deletion !== undefined || options.target === undefined)
+      refuse('--rewind needs --to-time or --to-revision, with --prefix or --namespace, and no --deletion');
+    if ('prefix' in args) wholePrefix(args, 'prefix');
+  }
   if (isSet(args, 'allow-other-cluster') && !('generation' in args) && snapshotPath(args) === undefined)
     refuse('--allow-other-cluster needs --generation, or a snapshot file in --from');
   warnOfUnused(args, output, options.target !== undefined);
@@ -123,7 +131,7 @@ function warnOfUnused(args: Args, output: Output, isPlan: boolean): void {
     return warnOfNoEffect(args, output, ['exclude', 'revert-modified', 'remove-newer', 'planned-at'], 'on the list');
   const isBackup = 'from' in args && snapshotPath(args) === undefined;
   warnOfNoEffect(args, output, isBackup ? ['limit', 'since'] : ['limit'], 'on a plan');
-  if (!isSet(args, 'revert-modified') && !isSet(args, 'remove-newer'))
+  if (!['revert-modified', 'remove-newer', 'rewind'].some((name) => isSet(args, name)))
     warnOfNoEffect(args, output, ['planned-at'], 'without --revert-modified or --remove-newer');
 }
 

@@ -1,8 +1,9 @@
 /** `quorate undo`: lists deletions, or plans an undo and applies it. */
 import type { Target } from '#adapters/backup/target.ts';
+import { parseGoDurationMs } from '#adapters/config/go-values.ts';
 import { applyPlan } from '../../undo/apply.ts';
 import { withPrefix } from '../../undo/history.ts';
-import type { Args } from '../data/command-parts.ts';
+import { text, type Args } from '../data/command-parts.ts';
 import { capacityWarnings } from './capacity.ts';
 import { listDeletions } from './list-deletions.ts';
 import { planLines, planReport, problemLine, reportedProblem, type PlanReport } from './plan-report.ts';
@@ -13,6 +14,7 @@ import { isJson } from './undo-text.ts';
 
 const RESTART_AFTER =
   'If you have not restarted kube-controller-manager since the deletion, do so now and repeat this command: its garbage collector may delete owned objects again.';
+const START_AFTER = 'Start the controllers again. Restart any that kept running, because it remembers the later state.';
 
 /** Resolves to the last lines of the output. Rejects if a key that was to be restored is not. */
 export function undo(command: CommandContext): Promise<string> {
@@ -40,20 +42,21 @@ async function planAndApply(context: UndoContext, target: Target): Promise<strin
     const problems = outcome.problems.map(reportedProblem);
     report = { ...report, applied: { done: outcome.done, problems, error: outcome.error?.message } };
     print(problems.map(problemLine));
-    if (outcome.done > 0) print([...(plan.mayHaveOwned ? [RESTART_AFTER] : []), ...plan.afterwards]);
+    const restart = plan.controllers === undefined ? (plan.mayHaveOwned ? [RESTART_AFTER] : []) : [START_AFTER];
+    if (outcome.done > 0) print([...restart, ...plan.afterwards]);
   }
-  const failure = failureOf(report);
+  const failure = failureOf(args, report);
   if (failure === undefined) return isJson(args) ? JSON.stringify(report) : conclusion(args, report);
   if (isJson(args)) output.out(JSON.stringify(report));
   throw new Error(failure);
 }
 
-function failureOf(report: PlanReport): string | undefined {
+function failureOf(args: Args, report: PlanReport): string | undefined {
   const { blockers, applied, problems } = report;
   if (blockers.length > 0) return `${blockers.join('; ')}. Nothing was changed`;
   if (applied === undefined) return undefined;
   if (applied.error !== undefined)
-    return `${applied.error}. At least ${progress(report)}; repeat the command to continue`;
+    return `${applied.error}. At least ${progress(report)}; repeat the command${fixedTarget(args, report)} to continue`;
   const failed = problems.length + applied.problems.length;
   if (failed === 0) return undefined;
   return `${progress(report)}. Keys that are not fully restored: ${failed}; see the lines that begin with "problem"`;
@@ -62,15 +65,22 @@ function failureOf(report: PlanReport): string | undefined {
 function conclusion(args: Args, report: PlanReport): string {
   const omitted = report.related.reduce((sum, { keys }) => sum + keys, 0);
   const rest = omitted === 0 ? '' : ` Keys that need the commands above: ${omitted}.`;
-  if (report.applied !== undefined) return `Done: ${progress(report)}.${rest}`;
+  const back = isSet(args, 'rewind') ? ` To take the rewind back, rewind with --to-revision=${report.plannedAt}.` : '';
+  if (report.applied !== undefined) return `Done: ${progress(report)}.${rest}${back}`;
   if (report.steps.length === 0) return `There is nothing to write.${rest}`;
   const guard =
     isSet(args, 'revert-modified') || isSet(args, 'remove-newer') ? ` --planned-at=${report.plannedAt}` : '';
   return [
     ...report.before,
     ...report.afterwards,
-    `Nothing was changed. To carry out this plan, add --apply${guard}`,
+    `Nothing was changed. To carry out this plan, add --apply${guard}${fixedTarget(args, report)}`,
   ].join('\n');
+}
+
+/** A time such as 10m means another state in the next run. */
+function fixedTarget(args: Args, { revision }: PlanReport): string {
+  const isRelative = parseGoDurationMs(text(args, 'to-time')) !== undefined;
+  return isRelative ? ` with --to-revision=${revision} in place of --to-time` : '';
 }
 
 function progress({ applied, steps }: PlanReport): string {

@@ -1,0 +1,121 @@
+/** Rewinds one of two tenants after random changes. The model is a copy of the store, and any problem is a needless refusal. */
+import { expect, test } from 'vitest';
+import { SeededRandom } from '#core/base/random.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
+import { applyPlan } from '#tools/undo/apply.ts';
+import type { Plan } from '#tools/undo/plan.ts';
+import { field, message, storedObject, type StoredObject } from '../../support/kubernetes-values.ts';
+import { MemoryCluster } from '../../support/memory-cluster.ts';
+import { campaignSeed, sampleSize } from '../../support/test-length.ts';
+import { planOn } from '../../support/undo-requests.ts';
+import { text } from '../../support/values.ts';
+
+const ROOT = '/tenants/a/';
+const root = utf8Encode(ROOT);
+const TYPES = ['configmaps', 'deployments', 'leases', 'example.com/widgets', 'services/specs'];
+const PATHS = ['x', 'y'].flatMap((namespace) => [
+  `namespaces/${namespace}`,
+  ...TYPES.map((type) => `${type}/${namespace}/one`),
+]);
+
+function put(cluster: MemoryCluster, key: string, fields: Partial<StoredObject> = {}): number {
+  const labels = { revision: String(cluster.revision) };
+  return cluster.put(key, storedObject({ apiVersion: 'v1', kind: 'Thing', name: key, uid: key, labels, ...fields }));
+}
+
+function rewind(cluster: MemoryCluster, revision: number): Promise<Plan> {
+  const scope = { root, prefix: root, namespaces: [] };
+  return planOn(cluster, { scope, revision, isRewind: true, revertModified: true, removeNewer: true });
+}
+
+const stateOf = ({ kvs }: MemoryCluster): Map<string, string> =>
+  new Map(kvs.map(({ key, value }) => [text(key), Buffer.from(value).toString('hex')]));
+
+async function checkSeed(seed: number): Promise<void> {
+  const random = new SeededRandom(seed);
+  const cluster = new MemoryCluster();
+  const change = (): void => {
+    for (let i = 0; i < 30; i++) {
+      const key = (random.below(4) === 0 ? '/tenants/a2/' : ROOT) + (PATHS[random.below(PATHS.length)] ?? '');
+      const kind = random.below(4);
+      if (kind === 0) cluster.delete(key);
+      else put(cluster, key, kind === 1 ? { deletionSeconds: 1_700_000_000 } : {});
+    }
+  };
+  put(cluster, `${ROOT}namespaces/default`);
+  change();
+  const [earlier, revision] = [stateOf(cluster), cluster.revision];
+  change();
+  cluster.compactRevision = revision;
+  const later = stateOf(cluster);
+  const plan = await rewind(cluster, revision);
+  expect([...plan.problems, ...plan.blockers]).toEqual([]);
+  expect(
+    plan.groups
+      .flat()
+      .map(({ action }) => action)
+      .join(),
+    'removals come first',
+  ).not.toMatch(/re(?:create|vert),remove/);
+  expect(await applyPlan(cluster, plan.groups)).toMatchObject({ problems: [], error: undefined });
+  const result = stateOf(cluster);
+  for (const key of new Set([...earlier.keys(), ...later.keys(), ...result.keys()])) {
+    const [, namespace] = /\/leases\/(\w+)\//.exec(key) ?? [];
+    const isHeld =
+      namespace !== undefined && later.has(key) && (earlier.has(key) || earlier.has(`${ROOT}namespaces/${namespace}`));
+    expect(result.get(key), key).toBe((isHeld || !key.startsWith(ROOT) ? later : earlier).get(key));
+  }
+  expect((await rewind(cluster, revision)).groups).toEqual([]);
+}
+
+test("a rewind restores the tenant's exact state, except its live Leases, and changes no other tenant", async () => {
+  const first = campaignSeed('rewind', 1_112_001);
+  for (let seed = first; seed < first + sampleSize(400); seed++) {
+    await checkSeed(seed).catch((error: unknown) => {
+      throw new Error(`seed ${seed} failed`, { cause: error });
+    });
+  }
+});
+
+test('a rewind names the holders of renewed Leases, but no kubelet or API server', async () => {
+  const cluster = new MemoryCluster();
+  put(cluster, `${ROOT}leases/x/abandoned`);
+  const revision = put(cluster, `${ROOT}namespaces/x`);
+  for (const path of ['kube-node-lease/n', 'kube-system/apiserver-1', 'kube-system/kube-controller-manager', 'x/op'])
+    put(cluster, `${ROOT}leases/${path}`, { rest: message(2, field(1, 'pod\n1')) });
+  const { controllers } = await rewind(cluster, revision);
+  expect(controllers).toEqual([
+    'kube-controller-manager',
+    expect.stringMatching(/^the holder of Lease x\/op \(pod.+1\)$/),
+  ]);
+});
+
+test('a rewind gives a Service back the address that a newer one has taken', async () => {
+  const cluster = new MemoryCluster();
+  const address = { rest: message(2, field(3, '10.96.0.5')) };
+  const revision = put(cluster, `${ROOT}services/specs/x/old`, address);
+  cluster.delete(`${ROOT}services/specs/x/old`);
+  put(cluster, `${ROOT}services/specs/x/new`, address);
+  const { groups, problems } = await rewind(cluster, revision);
+  expect([groups.flat().map(({ action }) => action), problems]).toEqual([['remove', 'recreate'], []]);
+});
+
+test('a rewind keeps the volume of a claim that was created again, and warns of the others that it removes', async () => {
+  const cluster = new MemoryCluster();
+  const claim = `${ROOT}persistentvolumeclaims/x/data`;
+  const revision = put(cluster, claim);
+  cluster.delete(claim);
+  put(cluster, claim, { uid: 'second' });
+  for (const name of ['data', 'other'])
+    put(cluster, `${ROOT}persistentvolumes/${name}`, { rest: message(2, message(4, field(2, 'x'), field(3, name))) });
+  const { groups, skipped, afterwards } = await rewind(cluster, revision);
+  expect(groups.flat().map(({ key }) => text(key))).toEqual([`${ROOT}persistentvolumes/other`]);
+  expect(skipped.get('boundVolume')).toBe(1);
+  expect(afterwards).toEqual([expect.stringContaining('Delete the storage')]);
+});
+
+test('a rewind refuses a revision at which the tenant had no keys', async () => {
+  const cluster = new MemoryCluster();
+  put(cluster, `${ROOT}namespaces/x`);
+  await expect(rewind(cluster, 1)).rejects.toThrow('no such keys existed');
+});
