@@ -208,3 +208,11 @@ groups:
         annotations:
           summary: A key prefix is near its quota.
           description: '{{ $labels.prefix }} has used {{ $value | humanizePercentage }} of its quota on {{ $labels.instance }}. At 100% it accepts no new keys.'
+      # These rejections keep the store below its quota, so no alert on its size fires.
+      - alert: quoratePrefixRejectsPuts
+        expr: increase(quorate_prefix_shortage_rejections_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: A key prefix has nearly filled the store, and rejects puts.
+          description: Run `quorate usage` against {{ $labels.instance }} to find the prefix. Stop its writer, then compact.

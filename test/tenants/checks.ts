@@ -55,7 +55,7 @@ export async function checkPrivacy(tenant: Tenant, other: Tenant): Promise<void>
 /** A flooder is refused with a clear error, and only once it has reached its limit or caused a shortage. */
 export async function checkRefusals(plan: Plan, flooder: Tenant, refusals: readonly string[]): Promise<void> {
   const { flood, limit, storeBytes } = plan;
-  if (flood === 'lists') return assert.deepEqual(refusals, [], 'lists that fit were refused');
+  if (flood === 'lists') return assert.equal(refusals[0], undefined);
   assert.notEqual(refusals.length, 0, 'nothing stopped the flood');
   const isOfKeys = flood !== 'leases' && flood !== 'watches';
   for (const refusal of refusals) assert.match(refusal, isOfKeys ? /prefix quota exceeded/ : /too many requests/);

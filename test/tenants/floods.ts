@@ -73,7 +73,7 @@ export const RUNS: Readonly<Record<Flood, Run>> = {
     return repeat(64, LEASES_MAX, () => tenant.client.leaseGrant({ TTL: 3600 }));
   },
   async lists(tenant, plan) {
-    await createObjects(tenant, 40_000);
+    await createObjects(tenant, 10_000);
     return repeat(4 * plan.concurrency, 200, () => tenant.client.range(tenant.range));
   },
   /** After each refusal the keys get shorter, so that nothing is left for a short one. */

@@ -8,6 +8,8 @@ import { RawClient } from '../support/raw-client.ts';
 import { PARENT } from './plan.ts';
 
 export const PASSWORD = 'password';
+/** The campaign looks for refusals, not for delays, and its own client is slow during a flood. */
+const TIMEOUT_MS = 120_000;
 
 export class Tenant {
   readonly name: string;
@@ -19,6 +21,7 @@ export class Tenant {
     this.name = name;
     this.prefix = `${PARENT}${name}/`;
     this.#clients = endpoints.map((endpoint) => new RawClient(endpoint));
+    for (const client of this.#clients) client.timeoutMs = TIMEOUT_MS;
   }
 
   /** The members take turns. */

@@ -319,7 +319,7 @@ describe('prefix quotas', () => {
     const { groups } = parse(readFileSync(RULES, 'utf8')) as { groups: { rules: { alert: string; expr: string }[] }[] };
     const rules = groups.flatMap((group) => group.rules).filter(({ alert }) => alert.startsWith('quoratePrefix'));
     const families = await scrape(server.endpoint);
-    expect(rules).toHaveLength(2);
+    expect(rules).toHaveLength(3);
     const metrics = rules.flatMap(({ expr }) => promqlUse(expr).selectors.map(({ metric }) => metric));
     expect(metrics.filter((metric) => !families.has(metric))).toEqual([]);
 

@@ -92,6 +92,28 @@ describe('WatchStream, creating', () => {
     expect(stream.create({ k: 'a' }).map(summarize)).toEqual([{ ...REFUSED, '@': 1, cancelReason: reason }]);
   });
 
+  it.for(['count', 'key size', 'memory'])('leaves the last tenth of the %s of watchers to other users', (limit) => {
+    const world = new World({
+      ...(limit === 'count' && { watchersMax: 40 }),
+      ...(limit === 'key size' && { keyBytesMax: 41 }),
+    });
+    const space = { freeBytes: 40 * 1025 + 1, totalBytes: 40 * 1025 + 1 };
+    const setWatchBytes = (bytes: number): void => void (space.freeBytes = space.totalBytes - bytes);
+    if (limit === 'memory')
+      world.hub.memory = { isExhausted: false, isShort: false, whenAvailable() {}, setWatchBytes, space };
+    const [first, second, other] = [world.open(), world.open(), world.open()];
+    for (const { stream } of [first, second]) stream.chargeTo('greedy');
+    other.stream.chargeTo('other');
+    const admits = (client: typeof first): boolean => client.create({ k: 'a' })[0]?.canceled === false;
+    expect(Array.from({ length: 40 }, () => admits(first)).filter(Boolean)).toHaveLength(
+      limit === 'key size' ? 36 : 37,
+    );
+    expect([admits(second), admits(other)]).toEqual([false, true]);
+    first.stream.close();
+    expect(Array.from({ length: 40 }, () => admits(other)).filter(Boolean).length).toBeGreaterThan(34);
+    expect(admits(second)).toBe(true);
+  });
+
   it('reports the memory of its watchers, and rejects a watcher while that memory is exhausted', () => {
     const world = new World();
     const reported: number[] = [];
