@@ -114,7 +114,7 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
   {
     names: ['quorate_early_compactions_total'],
     kind: 'additional',
-    reason: 'Only in quorate, with --early-compaction.',
+    reason: 'Only in quorate. Counts the compactions of --early-compaction.',
   },
   {
     names: ['quorate_prefix_*'],

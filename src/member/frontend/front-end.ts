@@ -83,7 +83,7 @@ export class FrontEnd {
   readonly usage: UsageMonitor;
   readonly calls: GrpcMetrics;
   readonly reads: Pick<KvApi, 'admission' | 'measuredReads'>;
-  readonly #earlyCompactor: EarlyCompactor | undefined;
+  readonly #earlyCompactor: EarlyCompactor;
   readonly #health = new HealthStatus();
   readonly #member: LocalMember;
   #isStopping = false;
@@ -101,7 +101,7 @@ export class FrontEnd {
     this.#member = member;
     shareWithWatches(pool, member.hub, member.server.limits);
     this.usage = new UsageMonitor(member.server, config.prefixQuotas, config.kubernetesPrefixes);
-    this.#earlyCompactor = config.earlyCompaction ? startEarlyCompactor(deps, this.usage) : undefined;
+    this.#earlyCompactor = makeEarlyCompactor(deps, this.usage);
     const kv = makeKv(deps, makeQuotas(deps, this.usage));
     this.reads = kv;
     const source = new ServerHealth(member.server, kv, () => member.status());
@@ -211,7 +211,7 @@ export class FrontEnd {
     this.#queue.stop();
     this.#gateway?.stop();
     this.usage.stop();
-    this.#earlyCompactor?.stop();
+    this.#earlyCompactor.stop();
     void this.#dashboard?.then(({ close }) => close(), ignore);
     await Promise.all([this.#transport.stop(graceMs), this.#http.stop(graceMs)]);
   }
@@ -247,12 +247,12 @@ function makeQuotas({ config, member, registry }: FrontEndDeps, usage: UsageMoni
   return quotas;
 }
 
-function startEarlyCompactor({ member, registry }: FrontEndDeps, usage: UsageMonitor): EarlyCompactor {
+function makeEarlyCompactor({ config, member, registry }: FrontEndDeps, usage: UsageMonitor): EarlyCompactor {
   const compactor = new EarlyCompactor(member.server, usage);
   registry
     .counter('quorate_early_compactions_total', 'Compactions that this member proposed for lack of space.')
     .collect(() => compactor.compactions);
-  compactor.start();
+  if (config.earlyCompaction) compactor.start();
   return compactor;
 }
 

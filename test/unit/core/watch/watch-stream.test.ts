@@ -105,9 +105,7 @@ describe('WatchStream, creating', () => {
     for (const { stream } of [first, second]) stream.chargeTo('greedy');
     other.stream.chargeTo('other');
     const admits = (client: typeof first): boolean => client.create({ k: 'a' })[0]?.canceled === false;
-    expect(Array.from({ length: 40 }, () => admits(first)).filter(Boolean)).toHaveLength(
-      limit === 'key size' ? 36 : 37,
-    );
+    expect(Array.from({ length: 40 }, () => admits(first)).filter(Boolean)).toHaveLength(limit === 'count' ? 37 : 36);
     expect([admits(second), admits(other)]).toEqual([false, true]);
     first.stream.close();
     expect(Array.from({ length: 40 }, () => admits(other)).filter(Boolean).length).toBeGreaterThan(34);
