@@ -51,9 +51,14 @@ function outermostInside(prefix: Uint8Array, all: readonly Limited[]): Account[]
   return outermost(inside);
 }
 
-/** The limited prefixes that accept no puts now. */
-export function shortageCauses(settings: QuotaSettings, ledger: Ledger, { freeBytes, totalBytes }: Space): Excess[] {
-  const isCause = (bytes: number): boolean => causesShortage(bytes, freeBytes, totalBytes);
+/** The limited prefixes that would reject a request of this cost now. */
+export function shortageCauses(
+  settings: QuotaSettings,
+  ledger: Ledger,
+  { freeBytes, totalBytes }: Space,
+  costBytes: number,
+): Excess[] {
+  const isCause = (bytes: number): boolean => causesShortage(bytes, freeBytes - costBytes, totalBytes);
   if (freeBytes <= 0) return [];
   const large = limitedPrefixes(settings, ledger).filter(({ account }) => isCause(account.storedBytes));
   return [...new Map(large.map(({ account: { prefix } }) => [toBinaryString(prefix), prefix])).values()]

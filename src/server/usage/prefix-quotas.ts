@@ -33,7 +33,7 @@ export class PrefixQuotas {
   rejections = 0;
   shortageRejections = 0;
   readonly #deps: PrefixQuotasDeps;
-  readonly #usage: Pick<UsageMonitor, 'ledger' | 'quotas'>;
+  readonly #usage: Pick<UsageMonitor, 'ledger' | 'quotas' | 'rejectedBytes'>;
   readonly #exempt: ExemptKeys;
   readonly #shortage: ShortageGuard;
   readonly #exemptCreates: Queues = new Map();
@@ -41,7 +41,7 @@ export class PrefixQuotas {
   /** By message. */
   readonly #loggedMs = new Map<string, number>();
 
-  constructor(deps: PrefixQuotasDeps, usage: Pick<UsageMonitor, 'ledger' | 'quotas'>) {
+  constructor(deps: PrefixQuotasDeps, usage: Pick<UsageMonitor, 'ledger' | 'quotas' | 'rejectedBytes'>) {
     this.#deps = deps;
     this.#usage = usage;
     this.#exempt = new ExemptKeys(usage.ledger.tree.grouping, usage.quotas.prefixes);
@@ -98,7 +98,7 @@ export class PrefixQuotas {
     return oneAtATime(this.#suspectWrites, prefix, () => {
       if (caller.cancelled || clock.monotonicMs() >= deadlineMs) throw etcdError('Timeout');
       const excess = this.#shortage.judge(puts, costBytes);
-      if (excess !== undefined) throw this.#shortageRejection(excess);
+      if (excess !== undefined) throw this.#shortageRejection(excess, costBytes);
       return this.#shortage.track(costBytes, propose);
     });
   }
@@ -138,7 +138,8 @@ export class PrefixQuotas {
     );
   }
 
-  #shortageRejection({ prefix, bytes }: Excess): EtcdError {
+  #shortageRejection({ prefix, bytes }: Excess, costBytes: number): EtcdError {
+    this.#usage.rejectedBytes = costBytes;
     this.shortageRejections++;
     this.#warn('a prefix has nearly filled the store; rejecting its puts until a compaction', {
       prefix: keyText(prefix),

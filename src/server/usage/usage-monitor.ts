@@ -44,6 +44,8 @@ export type UsageMonitorDeps = Pick<
 
 export class UsageMonitor implements StoreObserver {
   readonly quotas: QuotaSettings;
+  /** The cost of the last request that a shortage rejected. Such a rejection keeps the store just outside the shortage. */
+  rejectedBytes = 0;
   readonly #deps: UsageMonitorDeps;
   readonly #grouping: Grouping;
   readonly #tenantParents: readonly Uint8Array[];
@@ -151,7 +153,7 @@ export class UsageMonitor implements StoreObserver {
   }
 
   #shortages(scope: Uint8Array): string[] {
-    return shortageCauses(this.quotas, this.#ledger, this.#deps.core.space())
+    return shortageCauses(this.quotas, this.#ledger, this.#deps.core.space(), this.rejectedBytes)
       .filter(({ prefix }) => startsWithBytes(prefix, scope))
       .map(
         ({ prefix, bytes }) =>

@@ -183,12 +183,14 @@ describe('a shortage', () => {
   test('stops each flooding tenant in turn, and no other, until a compaction', async () => {
     const rig = await Rig.start({ 'tenant-quota': ['/t/=100kB'], 'prefix-quota': ['/t/=10MB'] });
     expect(await rig.flood('/t/a/k')).toBe(89);
+    expect((await rig.report('')).warnings).toEqual([expect.stringContaining('/t/a/ rejects puts')]);
     expect(await rig.flood('/t/b/k')).toBeGreaterThan(3);
     for (const key of ['/t/c/k', '/t/c/k', '/t/file', '/unlimited']) await rig.put(key, 1000);
     expect(rig.usedBytes).toBeLessThan(0.97 * STORE_BYTES);
-    expect((await rig.report('/t/a/')).warnings).toEqual([expect.stringContaining('/t/a/ rejects puts')]);
+    expect((await rig.report('/t/c/')).warnings).toEqual([]);
     expect(rig.quotas.shortageRejections).toBe(2);
     rig.compact();
+    expect((await rig.report('')).warnings).toEqual([]);
     await rig.put('/t/a/k', 10_000);
   });
 
