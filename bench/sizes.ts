@@ -29,6 +29,9 @@ export interface Sizes {
   readonly leaderEnds: number;
   /** Values of 500 kB in the bulk load. */
   readonly bulkValues: number;
+  /** The round trips between members in the cases `distance`, and how often each request is timed. */
+  readonly distancesMs: readonly number[];
+  readonly distanceSamples: number;
   readonly kubernetes: KubernetesSizes;
   readonly production: ProductionSizes;
   readonly disks: DiskSizes;
@@ -119,6 +122,8 @@ const MEDIUM: Sizes = {
   joinObjects: 100_000,
   leaderEnds: 3,
   bulkValues: 400,
+  distancesMs: [2, 10, 40],
+  distanceSamples: 15,
   kubernetes: {
     scale: 1,
     durationMs: 60_000,
@@ -169,6 +174,8 @@ export const SIZES: Readonly<Record<SizeName, Sizes>> = {
     joinObjects: 2000,
     leaderEnds: 1,
     bulkValues: 8,
+    distancesMs: [10],
+    distanceSamples: 2,
     kubernetes: {
       scale: 0.02,
       durationMs: 900,

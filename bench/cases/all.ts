@@ -12,6 +12,7 @@ import { clusterUnaryCases } from './cluster-unary.ts';
 import { concurrentListCases } from './concurrent-lists.ts';
 import { databaseSizeCase } from './database-size.ts';
 import { disksCase, rebootCase } from './disks.ts';
+import { distanceCase } from './distance.ts';
 import { fioCase } from './fio.ts';
 import { joinCase } from './join.ts';
 import { kubernetesCase } from './kubernetes.ts';
@@ -73,6 +74,7 @@ export function clusterCases(sizes: Sizes, members: number, options: KubernetesO
     bulkLoadCase,
     writeCostCase(sizes, members, options),
     putStepsCase,
+    ...sizes.distancesMs.map(distanceCase),
     leaderKillCase,
     leaderStopCase,
     ...clusterFaultCases,

@@ -10,6 +10,7 @@ import { freePort } from '../../support/free-port.ts';
 import { lacks, LINUX, program } from '../../support/needs.ts';
 
 const ROUND_TRIP_MS = 10;
+const TICK_MS = 0.67;
 
 describe.skipIf(lacks(LINUX, program('cc')))("the benchmark's link", () => {
   const echo = createServer((socket) => socket.on('error', () => {}).pipe(socket));
@@ -40,7 +41,7 @@ describe.skipIf(lacks(LINUX, program('cc')))("the benchmark's link", () => {
       const startMs = performance.now();
       socket.write('x');
       await once(socket, 'data');
-      expect(performance.now() - startMs).toBeGreaterThanOrEqual((2 * ROUND_TRIP_MS) / 3 - 0.01);
+      expect(performance.now() - startMs).toBeGreaterThanOrEqual(ROUND_TRIP_MS - 2 * TICK_MS);
     }
     socket.destroy();
     await once(far, 'close');
