@@ -27,7 +27,7 @@ Except for \`to-etcd\`, they work on a read-only volume.
 
 ## Temporary files
 
-\`drill\`, \`inspect\`, \`usage\`, \`hashkv\`, and \`undo\`, \`copy\` and \`history\` with \`--from\`, work on a copy of the database in a private directory under \`TMPDIR\` (by default \`/tmp\`). If that is not writable,
+\`audit\`, \`drill\`, \`inspect\`, \`usage\`, \`hashkv\`, and \`undo\`, \`copy\` and \`history\` with \`--from\`, work on a copy of the database in a private directory under \`TMPDIR\` (by default \`/tmp\`). If that is not writable,
 they warn and use \`/var/tmp\` or else \`/dev/shm\`, which takes memory. \`snapshot save\` works beside its output file.
 
 The copy is removed at the end, and on SIGINT, SIGTERM, SIGHUP and SIGQUIT. **After SIGKILL or a power loss, remove the \`quorate-*\` directory yourself**: it holds all values unencrypted, Secrets included.
@@ -67,7 +67,8 @@ export const COMMAND_NOTES: Readonly<Record<string, string>> = {
 The volume needs temporary space for the whole backup. To restore several members from a backup that is still written, give each the same \`--at-revision\`.`,
   undo: `[undo.md](undo.md) explains what it changes. \`-w json\` prints one line: a [list](../src/tools/cli/undo/list-deletions.ts), whose rows have the \`options\` that undo them, or a
 [plan](../src/tools/cli/undo/plan-report.ts), also when applying it fails. \`usage\`, \`undo\` and \`history\` write an unprintable byte of a key as \`\\xNN\` and a backslash as \`\\\\\`, and accept the same.`,
+  audit: `[audit.md](audit.md) explains what it shows. \`-w json\` prints [these fields](../src/tools/cli/audit/report.ts). A change of users or roles has the revision of the last write before it.`,
   inspect: `It also prints the [step](../ARCHITECTURE.md#start-up) that a start with default flags would take, such as \`reopen\`, \`repair\` or \`refuse\` (\`nextStart\` in JSON).
 It does not verify the files for that; \`verify\` does. \`--backup\` needs no key.`,
-  history: `It describes values without printing them. With \`--from\`, it needs no running cluster. \`-w json\` prints [these fields](../src/tools/cli/undo/key-history.ts).`,
+  history: `It describes values without printing them. With \`--from\`, it needs no running cluster. A backup also names each version's user. \`-w json\` prints [these fields](../src/tools/cli/undo/key-history.ts).`,
 };

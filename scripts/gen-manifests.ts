@@ -1,9 +1,10 @@
-/** Generates deploy/kubernetes from the Helm chart, and the chart's copy of the alert rules. With --check, fails if a file is stale. */
+/** Generates deploy/kubernetes from the Helm chart, the Grafana dashboard, and the chart's copies. With --check, fails if a file is stale. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
 import manifest from '../package.json' with { type: 'json' };
+import { grafanaDashboard } from './grafana-dashboard.ts';
 
 const DEPLOY = join(import.meta.dirname, '..', 'deploy');
 const CHART = join(DEPLOY, 'helm', 'quorate');
@@ -23,6 +24,8 @@ function render(release: string, templates: readonly string[], values: object = 
 }
 
 const FILES: Readonly<Record<string, () => readonly string[]>> = {
+  'grafana/quorate.json': () => [JSON.stringify(grafanaDashboard())],
+  'helm/quorate/files/grafana.json': () => [JSON.stringify(grafanaDashboard())],
   'helm/quorate/files/quorate-rules.yaml': () => [
     `${GENERATED} deploy/prometheus/quorate-rules.yaml.`,
     readFileSync(join(DEPLOY, 'prometheus', 'quorate-rules.yaml'), 'utf8'),
@@ -55,7 +58,7 @@ const FILES: Readonly<Record<string, () => readonly string[]>> = {
 
 for (const [name, lines] of Object.entries(FILES)) {
   const path = join(DEPLOY, name);
-  const wanted = await format(lines().join('\n'), { ...(await resolveConfig(path)), parser: 'yaml' });
+  const wanted = await format(lines().join('\n'), { ...(await resolveConfig(path)), filepath: path });
   if (!process.argv.includes('--check')) writeFileSync(path, wanted);
   else if (!existsSync(path) || readFileSync(path, 'utf8') !== wanted) {
     console.error(`deploy/${name} is stale: run node_modules/.bin/node scripts/gen-manifests.ts`);

@@ -55,6 +55,8 @@ if (isSubcommand(args)) {
     {
       out: (text) => process.stdout.write(`${text}\n`),
       error: (text) => process.stderr.write(`${text}\n`),
+      drained: () =>
+        new Promise((resolve, reject) => process.stdout.write('', (error) => (error ? reject(error) : resolve()))),
     },
     async () => (await import('#member/offline/offline-member.ts')).directoryAccess,
   );

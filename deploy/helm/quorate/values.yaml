@@ -137,7 +137,9 @@ arbitraryUser: false
 monitoring:
   serviceMonitor: false
   alertRules: false
-  # The labels by which your Prometheus selects both.
+  # A ConfigMap for Grafana's sidecar. One release per Grafana is enough.
+  dashboard: false
+  # The labels by which your Prometheus and Grafana select these.
   labels: {}
 
 resources:

@@ -31,6 +31,10 @@ export const COMMANDS = {
   health: { usage: '[--url <url>]', description: 'check whether a server is ready; exit code 0 if it is' },
   doctor: { usage: '[--deep]', description: 'examine a running quorate or etcd cluster, and say what to fix' },
   usage: { usage: '[--watch] [<file> | <data-dir>]', description: 'show which prefixes and keys fill the store' },
+  audit: {
+    usage: '[<key>] [--by <user>] [--since <time>]',
+    description: 'list who changed keys, users and roles, from a continuous backup',
+  },
   snapshot: { usage: 'save | status | restore <file>', description: 'save, examine or restore a snapshot file' },
   hashkv: {
     usage: '<file> | <data-dir>',
@@ -72,7 +76,7 @@ export const COMMANDS = {
 export const COMMAND_GROUPS: Readonly<Record<string, readonly (keyof typeof COMMANDS)[]>> = {
   'Set up a cluster': ['init', 'invite', 'join', 'leave'],
   'Maintain it': ['members', 'configure', 'certs', 'can-stop'],
-  'Find what is wrong': ['doctor', 'health', 'usage'],
+  'Find what is wrong': ['doctor', 'health', 'usage', 'audit'],
   'Back up': ['backups', 'drill', 'snapshot', 'copy'],
   'Get data back': ['undo', 'history', 'recover', 'restore'],
   'Switch from or to etcd': ['adopt', 'revert', 'to-etcd'],

@@ -2,11 +2,14 @@
 
 import { WireError } from '#core/base/wire.ts';
 import { Code, contextCanceled, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { goDuration } from '#core/base/go-duration.ts';
 import { type Limit, LimitError } from '#server/callers/refusals.ts';
+import type { UserAccount } from '#server/callers/user-traffic.ts';
 import { tokenOf } from './admission.ts';
 import { statusOf } from './status.ts';
 import type { CallEnvironment } from './call-environment.ts';
 import type { Deadline } from './deadline-wheel.ts';
+import { requestContent } from './request-content.ts';
 import type { MethodMetrics } from './rpc-metrics.ts';
 import type { CallSpan } from './rpc-tracer.ts';
 import type { Method } from './service-registry.ts';
@@ -27,6 +30,7 @@ const LIMIT_OF_MESSAGE: ReadonlyMap<string, Limit> = new Map([
 export abstract class CallBase implements RpcContext {
   readonly path: string;
   readonly deadlineMs: number | undefined;
+  account: UserAccount | undefined;
   protected readonly env: CallEnvironment;
   protected readonly transport: TransportCall;
   protected readonly metrics: MethodMetrics;
@@ -36,6 +40,9 @@ export abstract class CallBase implements RpcContext {
   #isCancelled = false;
   /** Undefined when tracing is off. */
   protected readonly span: CallSpan | undefined;
+  /** The request of a call that is logged if it is slow. Set once the request has passed `checkRequest`. */
+  protected timedRequest: Uint8Array | undefined;
+  #sentBytes = 0;
   #deadline: Deadline | undefined;
   #onCancel: (() => void)[] | undefined;
 
@@ -92,6 +99,17 @@ export abstract class CallBase implements RpcContext {
     else this.#onCancel.push(callback);
   }
 
+  /** See Caller. */
+  identified(account: UserAccount): void {
+    this.account = account;
+  }
+
+  protected countSent(bytes: number): void {
+    this.metrics.messageSent(bytes);
+    this.#sentBytes += bytes;
+    if (this.account !== undefined) this.account.sentBytes += bytes;
+  }
+
   refused(limit: Limit): void {
     this.env.refusals.record(limit, { remote: this.peerAddress, method: this.path });
   }
@@ -120,8 +138,8 @@ export abstract class CallBase implements RpcContext {
     if (callbacks !== undefined) for (const callback of callbacks) this.#runCancelCallback(callback);
   }
 
-  /** Marks the call as ended, records metrics and cancels the deadline. Returns the call's duration in ms. */
-  protected finish(code: Code, message = '', namedLimit?: Limit): number {
+  /** Marks the call as ended, records metrics and cancels the deadline. */
+  protected finish(code: Code, message = '', namedLimit?: Limit): void {
     this.isOver = true;
     this.#deadline?.cancel();
     this.#deadline = undefined;
@@ -130,8 +148,29 @@ export abstract class CallBase implements RpcContext {
     this.span?.end(code, message);
     const limit = code === Code.OK ? undefined : (namedLimit ?? LIMIT_OF_MESSAGE.get(message));
     if (limit !== undefined) this.refused(limit);
+    // A request over the size limits must not be decoded.
+    if (tookMs > this.env.warnUnaryMs && limit !== 'request-size') this.#logSlow(tookMs, code, message);
     this.onFinish();
-    return tookMs;
+  }
+
+  #logSlow(tookMs: number, code: Code, message: string): void {
+    const { env, peer, path, commonName, timedRequest: request } = this;
+    if (request === undefined) return;
+    env.slowCallLogger.warn('request stats', () => {
+      // A read that waits for its read index has not been identified yet.
+      const user = this.account?.name ?? env.userOf(this);
+      return {
+        'time spent': goDuration(tookMs),
+        remote: peer.address,
+        ...(user !== '' && { user }),
+        ...(user === '' && commonName !== undefined && { 'common name': commonName }),
+        'response type': path,
+        'request size': request.length,
+        'response size': this.#sentBytes,
+        'request content': requestContent(path, request),
+        ...(code !== Code.OK && { error: message || `gRPC status ${code}` }),
+      };
+    });
   }
 
   protected onFinish(): void {}

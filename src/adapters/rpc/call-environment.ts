@@ -2,6 +2,7 @@
 
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import type { Caller } from '#server/callers/caller.ts';
 import type { Refusals } from '#server/callers/refusals.ts';
 import type { LimitedLogger } from '#server/limited-logger.ts';
 import type { DeadlineWheel } from './deadline-wheel.ts';
@@ -30,8 +31,10 @@ export interface CallEnvironment {
   readonly member: AdmissionState;
   readonly deadlines: DeadlineWheel;
   readonly leaderMonitor: LeaderMonitor;
-  /** Unary calls that take longer are logged; Infinity = never. */
+  /** Unary calls and range streams that take longer are logged; Infinity = never. */
   readonly warnUnaryMs: number;
+  /** The user of a slow call that has ended before its handler identified it. Empty if there is none. */
+  readonly userOf: (caller: Caller) => string;
   /** Called when a handler throws an unexpected error. The client receives Internal. */
   readonly onPanic: (error: unknown) => void;
   /** Throws WireError for a request that must not be decoded. */

@@ -38,6 +38,8 @@ export interface DispatcherOptions {
   readonly electionTimeoutMs: number;
   /** --warning-unary-request-duration; Infinity = never. */
   readonly warnUnaryMs?: number;
+  /** See CallEnvironment. */
+  readonly userOf?: CallEnvironment['userOf'];
   /** Validates every request before its handler runs. Throws WireError. */
   readonly checkRequest?: (request: Uint8Array) => void;
   /** Called when a handler throws an unexpected error. The error is logged, and the client receives Internal. */
@@ -72,6 +74,7 @@ export class Dispatcher implements CallOpener {
       deadlines: new DeadlineWheel(clock),
       leaderMonitor: new LeaderMonitor(clock, options.electionTimeoutMs, () => member.hasLeader()),
       warnUnaryMs: options.warnUnaryMs ?? Number.POSITIVE_INFINITY,
+      userOf: options.userOf ?? (() => ''),
       onPanic: options.onPanic ?? (() => {}),
       checkRequest: options.checkRequest ?? (() => {}),
     };

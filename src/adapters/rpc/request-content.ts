@@ -1,5 +1,6 @@
-/** Formats a KV request for the log as etcd does. Values are replaced by their size. */
+/** Formats a request with keys for the log as etcd does. Values are replaced by their size. */
 
+import { WireError } from '#core/base/wire.ts';
 import {
   CompareResult,
   CompareTarget,
@@ -10,7 +11,14 @@ import {
   SortOrder,
   SortTarget,
 } from '#core/gen/rpc.ts';
-import { KVService } from '#core/gen/services.ts';
+import { ElectionService, KVService, LockService } from '#core/gen/services.ts';
+import {
+  decodeCampaignRequest,
+  decodeLeaderRequest,
+  decodeProclaimRequest,
+  decodeResignRequest,
+} from '#core/gen/v3electionpb.ts';
+import { decodeLockRequest, decodeUnlockRequest } from '#core/gen/v3lockpb.ts';
 
 const KEY_BYTES_MAX = 128;
 const CHARS_MAX = 8 * 1024;
@@ -20,6 +28,13 @@ const DECODERS: Readonly<Record<string, (bytes: Uint8Array) => object>> = {
   [KVService.methods.Put.path]: decodePutRequest,
   [KVService.methods.DeleteRange.path]: decodeDeleteRangeRequest,
   [KVService.methods.Txn.path]: decodeTxnRequest,
+  [KVService.methods.RangeStream.path]: decodeRangeRequest,
+  [LockService.methods.Lock.path]: decodeLockRequest,
+  [LockService.methods.Unlock.path]: decodeUnlockRequest,
+  [ElectionService.methods.Campaign.path]: decodeCampaignRequest,
+  [ElectionService.methods.Proclaim.path]: decodeProclaimRequest,
+  [ElectionService.methods.Leader.path]: decodeLeaderRequest,
+  [ElectionService.methods.Resign.path]: decodeResignRequest,
 };
 
 const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> = {
@@ -29,12 +44,15 @@ const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   target: CompareTarget,
 };
 
-/** Empty for other methods, as in etcd. */
+/** Empty for other methods, as in etcd, and for a malformed request. */
 export function requestContent(path: string, request: Uint8Array): string {
-  const message = DECODERS[path]?.(request);
-  if (message === undefined) return '';
-  const text = fieldsOf(message);
-  return text.length > CHARS_MAX ? `${text.slice(0, CHARS_MAX)}...` : text;
+  try {
+    const text = fieldsOf(DECODERS[path]?.(request) ?? {});
+    return text.length > CHARS_MAX ? `${text.slice(0, CHARS_MAX)}...` : text;
+  } catch (error) {
+    if (error instanceof WireError) return '';
+    throw error;
+  }
 }
 
 /** In protobuf's text format, on one line; fields with their default value are left out. */

@@ -2,6 +2,7 @@
 
 import { EMPTY } from '#core/base/bytes.ts';
 import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { KVService } from '#core/gen/services.ts';
 import { admit, requiresLeader } from './admission.ts';
 import { CallBase, SEND_BYTES_MAX } from './call-base.ts';
 import type { CallEnvironment } from './call-environment.ts';
@@ -78,7 +79,7 @@ export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall
       this.cancelWith(new EtcdError(Code.ResourceExhausted, text));
       return false;
     }
-    this.metrics.messageSent(bytes);
+    this.countSent(bytes);
     return true;
   }
 
@@ -135,6 +136,8 @@ export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall
       this.heldBytes = message.length;
       this.#guard(() => {
         this.env.checkRequest(message);
+        // Other streams last long by design.
+        if (this.path === KVService.methods.RangeStream.path) this.timedRequest = message;
         this.span?.request(message);
         return method.handler(this, message);
       });

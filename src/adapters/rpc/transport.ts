@@ -10,6 +10,7 @@
 
 import type { ChunkedMessage } from '#server/api/chunked-range.ts';
 import type { Limit } from '#server/callers/refusals.ts';
+import type { UserAccount } from '#server/callers/user-traffic.ts';
 import type { Code, EtcdError } from '#core/base/etcd-error.ts';
 
 /** The remote end of a connection. */
@@ -43,6 +44,8 @@ export interface RpcContext {
    * `grpcgateway-accept`), because the certificate then belongs to the gateway.
    */
   readonly commonName: string | undefined;
+  /** Set once the credentials have identified a user. */
+  readonly account?: UserAccount | undefined;
   /** The call's deadline on the monotonic clock, or undefined if it has none. */
   readonly deadlineMs: number | undefined;
   /** The client is gone, or the deadline or the server ended the call. Any further response is discarded. */

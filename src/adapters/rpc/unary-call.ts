@@ -1,13 +1,10 @@
 /** A unary call, from request to response. */
 
-import { EMPTY } from '#core/base/bytes.ts';
 import { Code, diskStalled, EtcdError, etcdError } from '#core/base/etcd-error.ts';
-import { goDuration } from '#core/base/go-duration.ts';
 import type { ChunkedMessage } from '#server/api/chunked-range.ts';
 import { admit } from './admission.ts';
 import { CallBase, SEND_BYTES_MAX } from './call-base.ts';
 import type { CallEnvironment } from './call-environment.ts';
-import { requestContent } from './request-content.ts';
 import type { MethodMetrics } from './rpc-metrics.ts';
 import type { UnaryMethod } from './service-registry.ts';
 import { BufferList, DRAIN_MARK_BYTES } from './transport.ts';
@@ -45,6 +42,7 @@ export class UnaryCall extends CallBase implements CallReceiver {
     }
     try {
       this.env.checkRequest(request);
+      this.timedRequest = request;
       admit(this.env, this.#method, this.metadata, request, 'unary');
       this.span?.request(request);
       const response = this.#method.handler(this, request);
@@ -117,10 +115,9 @@ export class UnaryCall extends CallBase implements CallReceiver {
         await new Promise<void>((resolve) => (this.#resume = resolve));
       }
       if (this.isOver) return;
-      this.metrics.messageSent(length);
-      const tookMs = this.finish(Code.OK);
+      this.countSent(length);
+      this.finish(Code.OK);
       transport.sendStatus(Code.OK, '');
-      if (tookMs > this.env.warnUnaryMs) this.#logSlow(tookMs, length);
     } catch (error) {
       this.failWith(error);
     } finally {
@@ -143,21 +140,9 @@ export class UnaryCall extends CallBase implements CallReceiver {
 
   #respond(response: UnaryResponse): void {
     if (!this.#maySend(response.length)) return;
-    this.metrics.messageSent(response.length);
+    this.countSent(response.length);
     if (response instanceof Uint8Array) this.span?.response(response);
-    const tookMs = this.finish(Code.OK);
+    this.finish(Code.OK);
     this.transport.sendUnary(response);
-    if (tookMs > this.env.warnUnaryMs) this.#logSlow(tookMs, response.length);
-  }
-
-  #logSlow(tookMs: number, responseBytes: number): void {
-    this.env.slowCallLogger.warn('request stats', () => ({
-      'time spent': goDuration(tookMs),
-      remote: this.peer.address,
-      'response type': this.path,
-      'request size': this.#request?.length ?? 0,
-      'response size': responseBytes,
-      'request content': requestContent(this.path, this.#request ?? EMPTY),
-    }));
   }
 }

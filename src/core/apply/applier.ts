@@ -26,9 +26,18 @@ import { REVISION_BYTES_MAX } from '../mvcc/history.ts';
 import type { StagedTxn } from '../mvcc/staged-txn.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { WriteTxn } from '../mvcc/write-txn.ts';
+import type { AuthChange } from '../ports/auth-change.ts';
 import { type Job, type Work, WorkJob } from '../ports/job.ts';
 import type { Alarms } from './alarms.ts';
-import { applyAuth, authInfoOf, type AuthDeps, type AuthResponses, type EntryOrigin } from './auth-command.ts';
+import { authChangeOf } from './auth-change.ts';
+import {
+  applyAuth,
+  authInfoOf,
+  type AuthCommand,
+  type AuthDeps,
+  type AuthResponses,
+  type EntryOrigin,
+} from './auth-command.ts';
 import { authorize } from './authorize.ts';
 import type { Command } from './command.ts';
 import { applyDeleteRange, applyPut, applyTxn } from './kv.ts';
@@ -58,6 +67,8 @@ export interface ApplierDeps {
   readonly largeWriteKeys?: number | undefined;
   readonly onCompaction: (revision: number) => void;
   readonly onAlarmsChanged: () => void;
+  /** The entry at `index` has changed users, roles or authentication. `by` is its user. */
+  readonly onAuthChanged?: ((change: AuthChange, by: string, index: number) => void) | undefined;
   /** The cluster version or the downgrade target was set. */
   readonly onVersionChanged: () => void;
 }
@@ -253,8 +264,17 @@ export class Applier {
       case 'none':
         return undefined;
       default:
-        return applyAuth(this.#deps.auth, command, { revision: store.currentRev }, index, nowMs);
+        return this.#auth(command, nowMs, index, origin?.username ?? '');
     }
+  }
+
+  #auth(command: AuthCommand, nowMs: number, index: number, by: string): AnyResponse {
+    const { auth, store, onAuthChanged } = this.#deps;
+    const { version } = auth.store;
+    const response = applyAuth(auth, command, { revision: store.currentRev }, index, nowMs);
+    const change = auth.store.version === version ? undefined : authChangeOf(command);
+    if (change !== undefined) onAuthChanged?.(change, by, index);
+    return response;
   }
 
   /** Runs `work` in a write txn. There is no rollback, so `work` may throw only before its first write. */

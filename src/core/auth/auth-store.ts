@@ -83,6 +83,11 @@ export class AuthStore {
     return this.#revision;
   }
 
+  /** Grows with every change. Unlike the revision, it also counts the enabling of auth. */
+  get version(): number {
+    return 2 * (this.#revision - FIRST_REVISION) + Number(this.#enabled);
+  }
+
   // ---- Permission checks. They always pass while auth is off. ----
 
   /** Throws UserEmpty, AuthOldRevision or PermissionDenied. */
@@ -119,6 +124,10 @@ export class AuthStore {
   /** Requires any authenticated user. Throws UserEmpty. */
   checkUser(who: AuthInfo): void {
     if (this.#enabled && who.revision === 0) throw etcdError('UserEmpty');
+  }
+
+  hasUser(username: string): boolean {
+    return this.#users.has(username);
   }
 
   hasRole(username: string, role: string): boolean {

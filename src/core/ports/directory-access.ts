@@ -2,6 +2,7 @@
  * Operations of subcommands on the data directory of a stopped member. They need a complete member, so the program's
  * entry point supplies the implementation.
  */
+import type { AuthChange } from './auth-change.ts';
 
 export interface DirectoryPaths {
   readonly dataDir: string;
@@ -62,12 +63,28 @@ export interface ReplayedChange {
 export interface ReplayedStore {
   readonly currentRev: number;
   readonly compactRev: number;
+  /** Grows with every change of users, roles or authentication. Only a replaying member has it. */
+  readonly authVersion?: number | undefined;
   /** Throws the EtcdError `Compacted` below `compactRev`. */
   changesFrom(revision: number): Iterable<ReplayedChange>;
 }
 
-/** Called for the initial database, without an index, and then after each entry. Must not throw. */
-export type ReplayObserver = (store: ReplayedStore, index: number | undefined) => void;
+export interface Writer {
+  /** Empty while authentication is off. A member writes as root. */
+  readonly user: string;
+  /** Set if the request ends this lease. */
+  readonly revokedLease?: bigint | undefined;
+}
+
+/** The functions decode the request, so they are only for an entry that has changed something. */
+export interface ReplayedEntry {
+  readonly index: number;
+  readonly writer: () => Writer;
+  readonly authChange: () => AuthChange | undefined;
+}
+
+/** Called for the initial database, without an entry, and then after each entry. Must not throw. */
+export type ReplayObserver = (store: ReplayedStore, entry: ReplayedEntry | undefined) => void;
 
 export interface EtcdConversion extends DirectoryPaths {
   /** The caller gives the new files to the data's owner. */

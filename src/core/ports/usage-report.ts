@@ -119,6 +119,16 @@ export interface TenantCount {
   readonly max: number;
 }
 
+/** What one user has read from this member. The totals count from the member's start. */
+export interface UserUsage {
+  readonly user: string;
+  readonly reads: number;
+  readonly sentBytes: number;
+  readonly readsPerSecond: number;
+  readonly sentBytesPerSecond: number;
+  readonly watches: number;
+}
+
 export interface UsageReport {
   /** The active alarms, such as NOSPACE. Members of earlier releases do not report them. */
   readonly alarms?: readonly string[];

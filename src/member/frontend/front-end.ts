@@ -274,6 +274,7 @@ function makeDispatcher(
     maxRequestBytes: config.maxRequestBytes,
     electionTimeoutMs: config.electionMs,
     warnUnaryMs: config.warningUnaryRequestMs,
+    userOf: (caller) => deps.member.server.authenticator.nameOf(caller),
     checkRequest: (request) => checkFields(request, config.maxTxnOps),
     onPanic: (error) => {
       // A failed assertion is fatal, because the state may be corrupt. Any other handler error fails only its call.

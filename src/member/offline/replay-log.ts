@@ -7,7 +7,6 @@
 import { rmSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { APPLIED } from '#core/mvcc/meta.ts';
-import type { MvccStore } from '#core/mvcc/store.ts';
 import { join } from 'node:path';
 import { getUint64BE } from '#core/base/bytes.ts';
 import type { Entry } from '#core/gen/raftpb.ts';
@@ -25,7 +24,7 @@ import { removeOriginal } from '../migrate/etcd-aside.ts';
 import type { LocalMember } from '../wiring/local-member.ts';
 import type { MemberDeps } from '../wiring/member-deps.ts';
 import { withinPlan } from './offline-memory.ts';
-import { replayedStore } from './replayed-store.ts';
+import { replayedEntry, replayedStore } from './replayed-store.ts';
 import { withMember } from './with-member.ts';
 import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
 import { ETCD_DATABASE_FILE } from '#adapters/storage/database-files.ts';
@@ -67,12 +66,14 @@ async function replayParts(deps: ReplayDeps, source: AsyncGenerator<Entry[]>, sa
   let part: Entry[] = [];
   for (let isFirst = true; ; isFirst = false) {
     start = await replaceWal(walDir, start, part.splice(0));
-    let store: MvccStore;
-    const onEntry = ({ index }: Entry): void => observe?.(replayedStore(store), index);
+    let state: LocalMember['state'];
+    const onEntry = (entry?: Entry): void =>
+      observe?.(replayedStore(state.store, state.auth.version), entry && replayedEntry(entry));
     const revision = await withMember({ ...deps.member, onEntry }, async (member) => {
-      ({ store } = member.state);
+      ({ state } = member);
+      const { store } = state;
       if (isFirst) await removeOriginal(workDir);
-      if (isFirst) observe?.(replayedStore(store), undefined);
+      if (isFirst) onEntry();
       await member.replay(throughRevision);
       await member.compactor.whenDone();
       const next = store.currentRev < throughRevision ? await source.next() : undefined;

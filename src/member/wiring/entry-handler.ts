@@ -4,6 +4,7 @@ import { EntryType, decodeConfChange, type Entry } from '#core/gen/raftpb.ts';
 import type { ConfChangeOutcome, EntryHandler } from '#server/state/apply-loop.ts';
 import { ApplyThrottle } from '#server/state/apply-throttle.ts';
 import { Prefetcher } from '#server/state/prefetcher.ts';
+import { logAuthChange } from './auth-log.ts';
 import { ApplyObserver } from './metrics/apply-observer.ts';
 import { memoryOf } from '../bootstrap/member-state.ts';
 import type { Membership } from '#server/raft/membership.ts';
@@ -48,7 +49,7 @@ export function makeEntryHandler(made: PeerExchangeDeps, stopping: AbortSignal):
     takePauseMs: () => throttle.takePauseMs(),
     prefetcher: storage && new Prefetcher(storage, deps.clock, () => consensus.applyLoop.wake()),
     raiseNoSpace: () => core.raiseNoSpace(),
-    applySeconds: (command, seconds, success) => observer.applied(command, seconds, success),
+    applySeconds: (command, seconds, success, origin) => observer.applied(command, seconds, success, origin),
     onFailure: () => flusher.abandonBuffer(),
   };
 }
@@ -58,6 +59,7 @@ function makeApplier({ deps, state, services, database, version }: PeerExchangeD
   const { compactor } = database;
   const { store, lessor, alarms, cluster } = state;
   const logger = deps.logger.child('apply');
+  const authLogger = deps.logger.child('auth');
   return new Applier({
     store,
     lessor,
@@ -71,6 +73,7 @@ function makeApplier({ deps, state, services, database, version }: PeerExchangeD
     largeWriteKeys: deps.largeWrites?.keysMax,
     onCompaction: () => compactor.kick(),
     onVersionChanged: () => version.changed(),
+    onAuthChanged: (change, by, index) => logAuthChange(authLogger, change, by, index),
     onAlarmsChanged: () => logger.warn('alarms changed', { active: alarms.list(0).length }),
   });
 }

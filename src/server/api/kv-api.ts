@@ -250,7 +250,7 @@ export class KvApi {
 
   async #authorizedTxn(caller: Caller, request: TxnRequest): Promise<Uint8Array[]> {
     const { auth, authenticator, store } = this.#deps;
-    const who = await authenticator.permit(caller, (_, user) => authorizeTxn(auth, store, user, request));
+    const who = await authenticator.permitRead(caller, (_, user) => authorizeTxn(auth, store, user, request));
     const response = await this.#execute(caller, planTxn(request));
     authenticator.checkFresh(who);
     return response;

@@ -3,12 +3,13 @@
  */
 import { NOBODY, ROOT, type AuthInfo } from '#core/auth/auth-info.ts';
 import type { AuthStore } from '#core/auth/auth-store.ts';
-import { etcdError } from '#core/base/etcd-error.ts';
+import { EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import type { KeyInterval } from '#core/auth/key-interval.ts';
 import { authorizeRange } from '#core/apply/authorize.ts';
 import type { RangeRequest } from '#core/gen/rpc.ts';
 import { SELF, type Caller } from './caller.ts';
 import type { Identity, TokenProvider } from './token-provider.ts';
+import { UserTraffic } from './user-traffic.ts';
 
 export interface AuthenticatorDeps {
   readonly store: AuthStore;
@@ -28,12 +29,14 @@ export interface PermittedRange {
 }
 
 export class Authenticator {
+  readonly traffic: UserTraffic;
   readonly #deps: AuthenticatorDeps;
   /** The users of the tokens that only this member knows. At most one token per user. */
   #localTokens: Map<string, string> | undefined;
 
   constructor(deps: AuthenticatorDeps) {
     this.#deps = deps;
+    this.traffic = new UserTraffic(deps.store);
   }
 
   get enabled(): boolean {
@@ -48,12 +51,31 @@ export class Authenticator {
     const { token, commonName } = caller;
     if (token !== undefined) {
       const username = this.#localTokens?.get(token);
-      if (username !== undefined) return { username, revision: store.revision };
+      if (username !== undefined) return this.#accept(caller, { username, revision: store.revision });
       const found = tokens.identify(token, store.revision, caller);
-      return found instanceof Promise ? found.then(valid) : valid(found);
+      return found instanceof Promise ? found.then((who) => this.#accept(caller, who)) : this.#accept(caller, found);
     }
-    if (certificateNames && commonName !== undefined) return { username: commonName, revision: store.revision };
+    if (certificateNames && commonName !== undefined)
+      return this.#accept(caller, { username: commonName, revision: store.revision });
     return NOBODY;
+  }
+
+  #accept(caller: Caller, who: Identity): AuthInfo {
+    if (who === undefined) throw etcdError('InvalidAuthToken');
+    caller.identified?.(this.traffic.accountOf(who.username));
+    return who;
+  }
+
+  /** For the log. Empty unless the credentials identify a user without a wait. */
+  nameOf(caller: Caller): string {
+    try {
+      const who = this.identify(caller);
+      if (!(who instanceof Promise)) return who.username;
+      who.catch(() => {});
+    } catch (error) {
+      if (!(error instanceof EtcdError)) throw error;
+    }
+    return '';
   }
 
   /** For entries that this server makes itself. */
@@ -71,6 +93,14 @@ export class Authenticator {
     return who;
   }
 
+  /** Like permit(), and counts a read of the user. */
+  permitRead(caller: Caller, check: (store: AuthStore, who: AuthInfo) => void): Promise<AuthInfo> {
+    return this.permit(caller, (store, who) => {
+      check(store, who);
+      this.traffic.accountOf(who.username).reads++;
+    });
+  }
+
   /** Rejects with UserEmpty, UserNotFound, PermissionDenied or InvalidAuthToken. */
   async requireAdmin(caller: Caller): Promise<void> {
     if (this.enabled) await this.permit(caller, (store, who) => store.checkAdmin(who));
@@ -82,7 +112,7 @@ export class Authenticator {
    */
   async permitRange(caller: Caller, request: RangeRequest): Promise<PermittedRange> {
     let parts: PermittedRange['parts'];
-    const who = await this.permit(caller, (store, user) => {
+    const who = await this.permitRead(caller, (store, user) => {
       if (this.#deps.partialRanges) parts = store.readableParts(user, request.key, request.rangeEnd);
       else authorizeRange(store, user, request);
     });
@@ -119,9 +149,4 @@ export class Authenticator {
   checkFresh(who: AuthInfo): void {
     if (who.revision !== 0 && who.revision !== this.#deps.store.revision) throw etcdError('AuthOldRevision');
   }
-}
-
-function valid(found: Identity): AuthInfo {
-  if (found === undefined) throw etcdError('InvalidAuthToken');
-  return found;
 }

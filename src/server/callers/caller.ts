@@ -1,3 +1,5 @@
+import type { UserAccount } from './user-traffic.ts';
+
 /** The caller of a request, as reported by the transport. The common name is verified; the token is not yet. */
 export interface Caller {
   readonly token: string | undefined;
@@ -13,6 +15,8 @@ export interface Caller {
   readonly connection?: unknown;
   /** The size of the request, which stays in memory while the call waits. */
   readonly heldBytes?: number;
+  /** Called each time the credentials have identified a user. */
+  identified?(account: UserAccount): void;
   /** Runs `callback` once when the caller is cancelled, immediately if it already is. */
   onCancel?(callback: () => void): void;
 }

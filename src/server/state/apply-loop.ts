@@ -56,7 +56,7 @@ export interface EntryHandler {
   readonly prefetcher?: Prefetcher | undefined;
   /** Resolves once the NOSPACE alarm is raised, or the attempt has failed. */
   readonly raiseNoSpace: () => Promise<void>;
-  readonly applySeconds: (command: Command, seconds: number, success: boolean) => void;
+  readonly applySeconds: (command: Command, seconds: number, success: boolean, origin: EntryOrigin | undefined) => void;
   /** Called synchronously for every applied entry, before any client receives its response. */
   readonly onEntry?: ((entry: Entry) => void) | undefined;
   /** Applying threw, so the state may hold a part of an entry. The loop has stopped. */
@@ -83,6 +83,7 @@ interface LargeEntry {
   readonly entry: Entry;
   readonly job: EntryJob;
   readonly command: Command;
+  readonly origin: EntryOrigin | undefined;
   /** The id of its proposal; 0n if there is none. */
   readonly id: bigint;
   readonly startMs: number;
@@ -267,7 +268,7 @@ export class ApplyLoop {
   }
 
   /** Runs one slice of a large write. Returns true once the entry is applied. */
-  #sliceLarge({ entry, job, command, id, startMs }: LargeEntry): boolean {
+  #sliceLarge({ entry, job, command, origin, id, startMs }: LargeEntry): boolean {
     const { clock, slices } = this.#deps;
     const endMs = slices === undefined ? this.#nowMs + LARGE_SLICE_MS : -Infinity;
     do {
@@ -275,7 +276,7 @@ export class ApplyLoop {
         // This step made the whole write visible. Nothing may run before the applied index advances too.
         this.#large = undefined;
         this.#applied(entry);
-        this.#respond(command, id, startMs, job.result());
+        this.#respond(command, origin, id, startMs, job.result());
         job.close();
         return true;
       }
@@ -323,14 +324,20 @@ export class ApplyLoop {
     if (command === undefined) return;
     const startMs = clock.monotonicMs();
     const result = this.#running().apply(command, startMs, entry.index, header, proposals.responseMemoryOf(id));
-    if ('step' in result) this.#large = { entry, job: result, command, id, startMs };
-    else this.#respond(command, id, startMs, result);
+    if ('step' in result) this.#large = { entry, job: result, command, origin: header, id, startMs };
+    else this.#respond(command, header, id, startMs, result);
   }
 
-  #respond(command: Command, id: bigint, startMs: number, { response, error, raisesNoSpace }: ApplyResult): void {
+  #respond(
+    command: Command,
+    origin: EntryOrigin | undefined,
+    id: bigint,
+    startMs: number,
+    { response, error, raisesNoSpace }: ApplyResult,
+  ): void {
     const endMs = this.#deps.clock.monotonicMs();
     this.#nowMs = endMs;
-    this.#running().applySeconds(command, (endMs - startMs) / 1000, isApplied(error));
+    this.#running().applySeconds(command, (endMs - startMs) / 1000, isApplied(error), origin);
     if (raisesNoSpace) this.#settleAfterAlarm(id, response, error);
     else this.#deps.proposals.settle(id, response, error, endMs, endMs - startMs);
   }

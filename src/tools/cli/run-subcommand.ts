@@ -69,13 +69,14 @@ export async function dataCommandModules(
   access: () => Promise<DirectoryAccess>,
   ended: (exitCode: number) => void,
 ): Promise<CommandModule[]> {
+  const { auditCommands } = await import('./audit/commands.ts');
   const { dataCommands } = await import('./data/commands.ts');
   const { backupCommands } = await import('./data/backup-commands.ts');
   const { undoCommands } = await import('./undo/commands.ts');
   const { copyCommands } = await import('./copy/commands.ts');
   const { doctorCommands } = await import('./doctor/commands.ts');
   const { clusterCommands } = await import('./cluster/commands.ts');
-  return [dataCommands, backupCommands, undoCommands, copyCommands, doctorCommands, clusterCommands].flatMap((define) =>
+  return [dataCommands, backupCommands, undoCommands, copyCommands, doctorCommands, clusterCommands, auditCommands].flatMap((define) =>
     define(output, access, ended),
   );
 }

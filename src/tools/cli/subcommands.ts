@@ -100,6 +100,7 @@ export const CLUSTER_COMMANDS: readonly string[] = [
 
 /** The commands whose modules are loaded only when one of them runs. */
 export const DATA_COMMANDS: readonly string[] = [
+  'audit',
   'snapshot',
   'hashkv',
   'inspect',

@@ -2,6 +2,7 @@
 import { compareBytes, copyBytes, EMPTY, equalBytes, prefixEnd, successor } from '#core/base/bytes.ts';
 import { isEtcdError } from '#core/base/etcd-error.ts';
 import type { KeyValue } from '#core/gen/mvccpb.ts';
+import type { Writer } from '#core/ports/directory-access.ts';
 
 /** As in etcd's API: an empty `rangeEnd` selects one key, and "\0" all keys from `key` on. */
 export interface KeyRange {
@@ -18,6 +19,8 @@ export interface Change {
   readonly previous: KeyValue | undefined;
   /** When the backup recorded the change. Live history and the history inside a snapshot have no times. */
   readonly timeMs: number | undefined;
+  /** Only a backup's log names it. */
+  readonly writer?: Writer | undefined;
 }
 
 /** Selects deletions in one range and puts in others, because the search needs few of the puts that make up most of a history. */

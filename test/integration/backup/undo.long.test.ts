@@ -96,7 +96,7 @@ test('`history` reads the backup without a server, and omits a txn that failed',
   const { out } = await runQuorate('history', 'app/0', `--from=${destination.url}`, keyFlag);
   expect(out).toMatch(
     new RegExp(
-      `DETAILS\\n3 +20\\S+ +created +1 +5 B\\n${before} +20\\S+ +modified +2 +6 B\\n${before + 1} +20\\S+ +deleted\\nSearched`,
+      `DETAILS\\n3 +20\\S+ +- +created +1 +5 B\\n${before} +20\\S+ +- +modified +2 +6 B\\n${before + 1} +20\\S+ +- +deleted\\nSearched`,
     ),
   );
   expect((await runQuorate('history', 'app/0', `--from=${destination.url}`)).error).toContain('give its key file');

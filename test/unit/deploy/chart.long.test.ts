@@ -4,12 +4,14 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
 import { whyNotAllowed } from '#adapters/platform/tls/certificate-rules.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import { lacks, program } from '../../support/needs.ts';
+import { grafanaDashboard } from '../../../scripts/grafana-dashboard.ts';
 import { promqlUse } from '../../support/promql.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
@@ -196,6 +198,16 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
       clientTls: { requiresCertificate: false },
       peerTls: { requiresCertificate: true },
     });
+  });
+
+  test("holds the Grafana dashboard in a ConfigMap with the sidecar's label", () => {
+    const maps = ofKind(render({ monitoring: { dashboard: true } }), 'ConfigMap');
+    const data = {
+      'quorate.json': expect.toSatisfy((text: string) =>
+        isDeepStrictEqual(JSON.parse(text), grafanaDashboard()),
+      ) as unknown,
+    };
+    expect(maps.filter(({ metadata }) => metadata.labels['grafana_dashboard'] === '1')).toMatchObject([{ data }]);
   });
 
   test("restricts the alert rules to the release's pods, and has a job name that etcd's rules match", () => {

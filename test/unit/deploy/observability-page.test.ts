@@ -5,6 +5,8 @@ import { expect, test } from 'vitest';
 import { CAPACITY_REMEDIES, RECENT_REFUSAL_SECONDS } from '#core/base/refusal-reports.ts';
 import { LIMITS } from '#server/callers/refusals.ts';
 import { SELF_CHECK_PROBLEMS } from '#core/base/self-check.ts';
+import { dashboardQueries } from '../../support/grafana.ts';
+import { promqlUse } from '../../support/promql.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const read = (path: string): string => readFileSync(join(REPO, path), 'utf8');
@@ -14,10 +16,18 @@ function names(text: string, pattern: RegExp): string[] {
   return [...new Set(Array.from(text.matchAll(pattern), ([, name = '']) => name))].sort();
 }
 
+const sources = globSync(['src/{adapters,member,server}/**/*.ts', 'src/core/base/request-waits.ts'], { cwd: REPO })
+  .map(read)
+  .join('\n');
+
+test('the Grafana dashboard names only registered metrics, and only of the selected members', () => {
+  const selectors = dashboardQueries('job').flatMap(({ expression }) => promqlUse(expression).selectors);
+  expect(selectors.length).toBeGreaterThan(25);
+  expect(selectors.filter(({ metric }) => !sources.includes(`'${metric}'`))).toEqual([]);
+  expect(selectors.filter(({ matchers }) => !matchers.some(({ label }) => label === 'instance'))).toEqual([]);
+});
+
 test("the page lists every metric that is not etcd's, and no other", () => {
-  const sources = globSync(['src/{adapters,member,server}/**/*.ts', 'src/core/base/request-waits.ts'], { cwd: REPO })
-    .map(read)
-    .join('\n');
   // Also matches the start of a name that is built from parts, which this test could not check.
   const registered = names(sources, /['`]((?:quorate|nodejs)_\w*)(?:'|\$\{)/g);
   expect(registered).toContain('quorate_build_info');

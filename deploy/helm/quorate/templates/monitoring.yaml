@@ -44,3 +44,14 @@ metadata:
 spec:
   {{- toYaml $rules | nindent 2 }}
 {{- end }}
+{{- if .Values.monitoring.dashboard }}
+---
+# Grafana's sidecar loads the ConfigMaps that have this label.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-dashboard
+  labels: {{ merge ($labels | fromJson) (dict "grafana_dashboard" "1") | toJson }}
+data:
+  quorate.json: {{ .Files.Get "files/grafana.json" | fromJson | toJson | quote }}
+{{- end }}

@@ -3,6 +3,7 @@ import { ROOT, type AuthInfo } from '#core/auth/auth-info.ts';
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import { decodeWatchRequest, type WatchRequest } from '#core/gen/rpc.ts';
 import { WatchService } from '#core/gen/services.ts';
+import type { UserAccount } from '#server/callers/user-traffic.ts';
 import type { Server } from '#server/core.ts';
 import type { WatchSink } from '#core/watch/ports.ts';
 import type { WatchHub } from '#core/watch/watch-hub.ts';
@@ -31,8 +32,11 @@ class WatchCall {
   readonly #onBadMessage: () => void;
   /** The caller's identity or authentication error for the current create request. Undefined while auth is off. */
   #caller: AuthInfo | EtcdError | undefined;
+  /** The account in which the stream's watchers count. */
+  #account: UserAccount | undefined;
   /** Set while a create request waits for authentication. Later requests queue behind it in order. */
   #pending: Promise<void> | undefined;
+  #isClosed = false;
 
   constructor(call: StreamCall, server: WatchServiceDeps, hub: WatchHub, onBadMessage: () => void) {
     this.#call = call;
@@ -50,7 +54,7 @@ class WatchCall {
     });
     // Watches continue after the client half-closes.
     call.onHalfClose(() => {});
-    call.ctx.onCancel(() => this.#stream.close());
+    call.ctx.onCancel(() => this.#close());
   }
 
   #onMessage(bytes: Uint8Array): void {
@@ -108,7 +112,20 @@ class WatchCall {
     this.#resume();
   }
 
+  #countIn(account: UserAccount | undefined): void {
+    this.#account?.watchStreams.delete(this.#stream);
+    account?.watchStreams.add(this.#stream);
+    this.#account = account;
+  }
+
+  #close(): void {
+    this.#isClosed = true;
+    this.#countIn(undefined);
+    this.#stream.close();
+  }
+
   #handle(request: WatchRequest): void {
+    if (!this.#isClosed) this.#countIn(this.#call.ctx.account);
     try {
       this.#stream.request(request);
     } catch (error) {
@@ -124,7 +141,7 @@ class WatchCall {
   }
 
   #fail(error: unknown): void {
-    this.#stream.close();
+    this.#close();
     this.#call.fail(statusOf(error));
   }
 

@@ -1,7 +1,9 @@
 /** Records apply durations, and logs slow applies. */
+import type { EntryOrigin } from '#core/apply/auth-command.ts';
 import type { Command } from '#core/apply/command.ts';
 import { goDuration } from '#core/base/go-duration.ts';
 import type { EtcdMetrics } from '#adapters/observability/etcd-metrics.ts';
+import type { TxnRequest } from '#core/gen/rpc.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { CellsByKind, operationName } from './request-durations.ts';
 
@@ -21,7 +23,7 @@ export class ApplyObserver {
     );
   }
 
-  applied(command: Command, seconds: number, success: boolean): void {
+  applied(command: Command, seconds: number, success: boolean, origin?: EntryOrigin): void {
     this.#durations.cell(command.kind, success).observe(seconds);
     if (seconds * 1000 < this.#warningMs) return;
     this.#metrics.server.slowApply.inc();
@@ -29,6 +31,7 @@ export class ApplyObserver {
       took: goDuration(seconds * 1000),
       'expected-duration': goDuration(this.#warningMs),
       request: requestText(command),
+      ...(origin?.username && { user: origin.username }),
     });
   }
 }
@@ -50,7 +53,8 @@ export function requestText(command: Command): string {
     }
     case 'txn': {
       const { compare, success, failure } = command.request;
-      return `txn:<compare:${compare.length} success:${success.length} failure:${failure.length} >`;
+      const key = firstKey(command.request);
+      return `txn:<${key === undefined ? '' : `key:${keyText(key)} `}compare:${compare.length} success:${success.length} failure:${failure.length} >`;
     }
     case 'compaction':
       return `compaction:<revision:${command.request.revision} >`;
@@ -61,6 +65,12 @@ export function requestText(command: Command): string {
     default:
       return command.kind;
   }
+}
+
+function firstKey({ compare, success, failure }: TxnRequest): Uint8Array | undefined {
+  const op = success[0] ?? failure[0];
+  const request = compare[0] ?? op?.requestPut ?? op?.requestDeleteRange ?? op?.requestRange;
+  return request?.key ?? (op?.requestTxn && firstKey(op.requestTxn));
 }
 
 function keyText(key: Uint8Array): string {

@@ -76,6 +76,11 @@ export function text(args: Args, name: string): string {
   return typeof value === 'string' ? value : '';
 }
 
+/** All values of an option that can be repeated. */
+export function texts(args: Args, name: string): string[] {
+  return name in args ? [args[name]].flat().map(String) : [];
+}
+
 /** May exceed TIMER_MS_MAX. */
 export function milliseconds(args: Args, name: string): number {
   const value = parseGoDurationMs(text(args, name));

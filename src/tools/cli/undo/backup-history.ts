@@ -9,20 +9,20 @@ import { join } from 'node:path';
 import { chainFrom, lastRestorePoint, type Chain, type Generation } from '#adapters/backup/catalog.ts';
 import type { BackupKey } from '#adapters/backup/key.ts';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
-import { chainBatches, listBackup } from '#adapters/backup/read-chain.ts';
+import { listBackup } from '#adapters/backup/read-chain.ts';
 import { clockWarnings } from '#adapters/backup/target.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
-import { asError } from '#core/base/thrown.ts';
 import type { KeyValue } from '#core/gen/mvccpb.ts';
 import { MvccStore } from '#core/mvcc/store.ts';
 import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
-import type { DirectoryAccess, LoggedEntry, ReplayedStore } from '#core/ports/directory-access.ts';
+import type { DirectoryAccess } from '#core/ports/directory-access.ts';
 import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import type { Change, ChangeQuery, History, KeyRange, RevisionSpan } from '../../undo/history.ts';
-import { downloadSnapshot, UnconfirmedGap, withRelisting } from '#member/restore/restore-backup.ts';
+import { UnconfirmedGap, withRelisting } from '#member/restore/restore-backup.ts';
 import { planRestore } from '#member/restore/restore-plan.ts';
 import { temporaryDirectory } from '../temporary-files.ts';
+import { replayChain, type ChainObserver } from './replay-chain.ts';
 import { storedChanges, StoreHistory } from './store-history.ts';
 
 export interface BackupHistoryDeps {
@@ -35,9 +35,6 @@ export interface BackupHistoryDeps {
   readonly sinceMs: number;
   readonly warn: (line: string) => void;
 }
-
-/** Called before the first entry and after each one, with the entry's time. */
-type Observer = (store: ReplayedStore, timeMs: number | undefined) => void;
 
 type Damaged = ReadonlyMap<string, string>;
 
@@ -85,9 +82,11 @@ export class BackupHistory implements History {
     let next = query.span?.first ?? 0;
     const last = query.span?.last ?? Infinity;
     let first = 0;
-    const observe: Observer = (store, timeMs) => {
+    const observe: ChainObserver = (store, entry, timeMs) => {
       if (first === 0) first = next = Math.max(store.compactRev, next, 1);
-      for (const change of storedChanges(store, next, query, timeMs)) visit(change);
+      let writer: Change['writer'];
+      for (const change of storedChanges(store, next, query, timeMs))
+        visit({ ...change, writer: (writer ??= entry?.writer()) });
       next = Math.max(next, store.currentRev + 1);
     };
     return this.#withListing(async (generation, damaged, isRelisted) => {
@@ -141,32 +140,10 @@ export class BackupHistory implements History {
     });
   }
 
-  async #replay(chain: Chain, throughRevision: number | undefined, observe?: Observer): Promise<StoreHistory> {
-    const source = { ...this.#deps, signal: this.#signal };
+  async #replay(chain: Chain, throughRevision: number | undefined, observe?: ChainObserver): Promise<StoreHistory> {
     const workDir = join(this.#temporary.path, 'replay');
     this.#closeStore();
-    await downloadSnapshot(source, chain, workDir);
-    /** The batches that have been read, but not applied completely. */
-    const pending: { lastIndex: number; timeMs: number }[] = [];
-    let failure: Error | undefined;
-    async function* entries(): AsyncGenerator<readonly LoggedEntry[]> {
-      for await (const batch of chainBatches(source, chain)) {
-        if (failure !== undefined) return;
-        if (observe !== undefined) pending.push({ lastIndex: batch.entries.at(-1)?.index ?? 0, timeMs: batch.timeMs });
-        yield batch.entries;
-      }
-    }
-    await this.#deps.access.replayInPlace({ workDir, entries: entries(), throughRevision }, (store, index) => {
-      if (observe === undefined || failure !== undefined) return;
-      while ((pending[0]?.lastIndex ?? Infinity) < (index ?? 0)) pending.shift();
-      try {
-        observe(store, index === undefined ? undefined : pending[0]?.timeMs);
-      } catch (error) {
-        // An exception must not reach the apply loop.
-        failure = asError(error);
-      }
-    });
-    if (failure !== undefined) throw failure;
+    await replayChain({ ...this.#deps, signal: this.#signal, workDir, throughRevision, observe }, chain);
     const database = openDatabase({ path: join(workDir, 'member', 'snap', DATABASE_FILE), noSync: true });
     const buffer = new WriteBuffer(database);
     const close = (): void => {

@@ -6,7 +6,7 @@ import { keyOfText, keyText, safeText } from '#core/base/key-text.ts';
 import type { KeyValue } from '#core/gen/mvccpb.ts';
 import { encodingOf } from '#core/kubernetes/encoding.ts';
 import { lastManager, metadataOf } from '#core/kubernetes/metadata.ts';
-import { keyAt, singleKey, type History } from '../../undo/history.ts';
+import { keyAt, singleKey, type Change, type History } from '../../undo/history.ts';
 import { CLIENT_FLAGS } from '../client/flags.ts';
 import { BadArguments, text, warnOfNoEffect } from '../data/command-parts.ts';
 import { humanSize } from '#core/base/human-size.ts';
@@ -20,20 +20,22 @@ import {
   withSnapshot,
   type CommandContext,
 } from './sources.ts';
-import { columns, isJson, timeText } from './undo-text.ts';
+import { columns, isJson, leaseEnd, timeText } from './undo-text.ts';
 
-/** An entry of `versions` in `-w json`. A deletion has only the first three fields. */
+/** An entry of `versions` in `-w json`. A deletion has no `version` and no `bytes`. */
 interface Version {
   readonly revision: number;
   readonly backedUp: string | undefined;
+  /** Who wrote it. Only a backup's log names users, and only under authentication. */
+  readonly user: string | undefined;
   readonly change: 'created' | 'modified' | 'deleted';
   readonly version?: number;
   readonly bytes?: number;
   readonly details?: readonly string[];
 }
 
-const HEAD = ['REVISION', 'BACKED UP', 'CHANGE', 'VERSION', 'SIZE', 'DETAILS'];
-const WIDTHS = [10, 20, 8, 7, 7];
+const HEAD = ['REVISION', 'BACKED UP', 'USER', 'CHANGE', 'VERSION', 'SIZE', 'DETAILS'];
+const WIDTHS = [10, 20, 12, 8, 7, 7];
 
 /** Resolves to the last line of the output. Rejects if the history has no version of the key. */
 export function keyHistory(command: CommandContext): Promise<string> {
@@ -63,17 +65,28 @@ async function printVersions(
 ): Promise<string> {
   const versions: Version[] = [];
   let count = 0;
-  const print = (revision: number, kv: KeyValue | undefined, timeMs?: number): void => {
-    const version = { revision, backedUp: timeText(timeMs), ...describe(kv) };
-    if (count++ === 0 && !isJson(args)) output.out(columns(HEAD, WIDTHS));
+  const hasUsers = 'from' in args && snapshotPath(args) === undefined;
+  const shown = <T>(all: readonly T[]): readonly T[] => (hasUsers ? all : all.toSpliced(HEAD.indexOf('USER'), 1));
+  const row = (cells: readonly string[]): string => columns(shown(cells), shown(WIDTHS));
+  const print = (revision: number, kv: KeyValue | undefined, { timeMs, writer }: Partial<Change> = {}): void => {
+    const ended = writer?.revokedLease !== undefined && { details: [`lease ${leaseEnd(writer)}`] };
+    const version = {
+      revision,
+      backedUp: timeText(timeMs),
+      user: writer?.user || undefined,
+      ...describe(kv),
+      ...ended,
+    };
+    if (count++ === 0 && !isJson(args)) output.out(row(HEAD));
     if (isJson(args)) versions.push(version);
-    else output.out(versionLine(version));
+    else output.out(row(cellsOf(version)));
   };
   const query = { deletions: singleKey(key), puts: [singleKey(key)] };
-  const { first, last } = await history.changes(query, ({ revision, current, previous, timeMs }) => {
+  const { first, last } = await history.changes(query, (change) => {
+    const { revision, current, previous } = change;
     // A compaction keeps the version that was current at its revision.
     if (count === 0 && previous !== undefined) print(previous.modRevision, previous);
-    print(revision, current, timeMs);
+    print(revision, current, change);
   });
   const unchanged = count === 0 ? await keyAt(history, key, last) : undefined;
   if (unchanged !== undefined) print(unchanged.modRevision, unchanged);
@@ -84,12 +97,12 @@ async function printVersions(
   return JSON.stringify({ key: keyText(key), source, firstRevision: first, lastRevision: last, versions });
 }
 
-function versionLine({ revision, backedUp = '-', change, version, bytes, details = [] }: Version): string {
-  const value = bytes === undefined ? [] : [String(version), humanSize(bytes), details.join(', ')];
-  return columns([String(revision), backedUp, change, ...value], WIDTHS);
+function cellsOf({ revision, backedUp = '-', user = '-', change, version, bytes, details = [] }: Version): string[] {
+  const value = bytes === undefined ? ['', ''] : [String(version), humanSize(bytes)];
+  return [String(revision), backedUp, safeText(user), change, ...value, details.join(', ')];
 }
 
-function describe(kv: KeyValue | undefined): Omit<Version, 'revision' | 'backedUp'> {
+function describe(kv: KeyValue | undefined): Omit<Version, 'revision' | 'backedUp' | 'user'> {
   if (kv === undefined) return { change: 'deleted' };
   const { version, value, lease } = kv;
   const details = [...valueDetails(value), ...(lease === 0n ? [] : [`lease ${lease.toString(16)}`])].map(safeText);

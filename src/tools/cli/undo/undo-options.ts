@@ -7,7 +7,7 @@ import type { Keys } from '../../undo/scope.ts';
 import { DIRECT, parseSelector, selectorText, type Selector } from '../../undo/selector.ts';
 import { CLIENT_FLAGS } from '../client/flags.ts';
 import { revisionOf, targetOf } from '../data/backup-commands.ts';
-import { BadArguments, text, valueOf, warnOfNoEffect, wholePrefix, type Args } from '../data/command-parts.ts';
+import { BadArguments, text, texts, valueOf, warnOfNoEffect, wholePrefix, type Args } from '../data/command-parts.ts';
 import type { Output } from '../subcommands.ts';
 import { ROWS_DEFAULT } from './defaults.ts';
 import { snapshotPath } from './sources.ts';
@@ -65,10 +65,6 @@ export function undoOptions(args: Args, output: Output): UndoOptions {
 
 export function isSet(args: Args, name: string): boolean {
   return valueOf(args, name) === true;
-}
-
-function texts(args: Args, name: string): string[] {
-  return name in args ? [args[name]].flat().map(String) : [];
 }
 
 function refuse(message: string): never {

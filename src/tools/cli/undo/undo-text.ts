@@ -1,5 +1,7 @@
-/** Formatting that `quorate undo` and `quorate history` share. */
+/** Formatting that `quorate undo`, `history` and `audit` share. */
+import { ROOT } from '#core/auth/auth-info.ts';
 import { shellWord } from '#core/base/shell-word.ts';
+import type { Writer } from '#core/ports/directory-access.ts';
 import { text, type Args } from '../data/command-parts.ts';
 
 export function isJson(args: Args): boolean {
@@ -15,6 +17,11 @@ export function shellText(options: readonly string[]): string {
 export function timeText(timeMs: number | undefined): string | undefined {
   const date = new Date(timeMs ?? NaN);
   return Number.isNaN(date.getTime()) ? undefined : date.toISOString().replace(/\.\d+/, '');
+}
+
+/** The leader revokes an expired lease as root, or as nobody while auth is off, so its entry looks like a client's. */
+export function leaseEnd({ user }: Writer): string {
+  return user === ROOT || user === '' ? 'expired or revoked' : 'revoked';
 }
 
 /** Fixed widths, so that rows can be printed as they are found. */

@@ -88,7 +88,7 @@ test.each([undefined, 30 * KEYS + 5])(
     const base = memberDeps(workDir);
     const memory = planMemory({ availableBytes: 256 * MIB, cpus: 1, hasBackup: true });
     const member = { ...base, platform: { ...base.platform, memory } };
-    const observe = (_: unknown, applied = appliedIndex): void => void (appliedIndex = applied);
+    const observe = (_: unknown, entry?: { index: number }): void => void (appliedIndex = entry?.index ?? appliedIndex);
     const saved = `${workDir}.db`;
     const revision = await replayLog(
       { workDir, entries: entries(), throughRevision, member, observe },

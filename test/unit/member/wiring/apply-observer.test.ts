@@ -9,14 +9,19 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const command = (kind: string, request: object): Command => ({ kind, request }) as unknown as Command;
 const PUT = command('put', { key: bytes('k"1'), value: bytes('secret') });
 
-test('a slow apply is logged with its duration and request, and a fast one is not', () => {
+test('a slow apply is logged with its duration, request and user, and a fast one is not', () => {
   const lines: unknown[] = [];
   const logger = { ...silentLogger, warn: (...line: unknown[]) => lines.push(line) };
   const observer = new ApplyObserver(createEtcdMetrics(new MetricRegistry()), logger, 100);
   observer.applied(PUT, 0.0999, true);
   expect(lines).toEqual([]);
-  observer.applied(PUT, 1.25, true);
-  const fields = { took: '1.25s', 'expected-duration': '100ms', request: 'put:<key:"k\\"1" value_size:6 >' };
+  observer.applied(PUT, 1.25, true, { username: 'alice', authRevision: 3 });
+  const fields = {
+    took: '1.25s',
+    'expected-duration': '100ms',
+    request: 'put:<key:"k\\"1" value_size:6 >',
+    user: 'alice',
+  };
   expect(lines).toEqual([['apply request took too long', fields]]);
 });
 
@@ -24,7 +29,15 @@ test.each([
   [PUT, 'put:<key:"k\\"1" value_size:6 >'],
   [command('deleteRange', { key: bytes('a'), rangeEnd: bytes('b') }), 'delete_range:<key:"a" range_end:"b" >'],
   [command('deleteRange', { key: bytes('a'), rangeEnd: bytes('') }), 'delete_range:<key:"a" >'],
-  [command('txn', { compare: [1], success: [1, 2], failure: [] }), 'txn:<compare:1 success:2 failure:0 >'],
+  [
+    command('txn', { compare: [{ key: bytes('a') }], success: [1, 2], failure: [] }),
+    'txn:<key:"a" compare:1 success:2 failure:0 >',
+  ],
+  [
+    command('txn', { compare: [], success: [], failure: [{ requestPut: { key: bytes('b') } }] }),
+    'txn:<key:"b" compare:0 success:0 failure:1 >',
+  ],
+  [command('txn', { compare: [], success: [], failure: [] }), 'txn:<compare:0 success:0 failure:0 >'],
   [command('compaction', { revision: 7 }), 'compaction:<revision:7 >'],
   [command('leaseGrant', { TTL: 60, ID: 255n }), 'lease_grant:<ttl:60-second id:ff >'],
   [command('leaseRevoke', { ID: 255n }), 'lease_revoke:<id:ff >'],
