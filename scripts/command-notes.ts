@@ -43,6 +43,7 @@ const USAGE = `[Emergencies](emergencies.md#the-store-fills-up) shows a report, 
 - The lists of keys are kept for the whole store, so with \`--prefix\` they may be short. Update counts are lower bounds.
 - The writer is the entry of \`managedFields\` that changed last. It is missing for encrypted values, and above 256 KiB. Nothing else of a value is shown.
 - With authentication, the user must be allowed to read all keys under \`--prefix\`.
+- For root, it also lists each user's reads, bytes sent and watches **on this member**. The totals count from the member's start. Reads are ranges and read-only txns; bytes include watch events.
 - A snapshot or data directory may be etcd's. Its report has no rates, and counts the updates in the stored history.
 - \`-w json\` prints one line per report, with [these fields](../src/core/ports/usage-report.ts).
 `;

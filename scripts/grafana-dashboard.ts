@@ -80,6 +80,7 @@ const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       'The log names the prefix. Empty without a prefix or tenant quota.',
       {
         quota: `sum(${rate('quorate_prefix_quota_rejections_total')})`,
+        shortage: `sum(${rate('quorate_prefix_shortage_rejections_total')})`,
       },
     ],
   ],

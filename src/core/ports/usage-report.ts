@@ -151,6 +151,8 @@ export interface UsageReport {
   readonly tenants?: readonly TenantCount[];
   /** Prefixes that cause a shortage of space, and settings that probably do not do what was intended. */
   readonly warnings?: readonly string[];
+  /** Only for users with the role root. Those who were sent most bytes recently come first. */
+  readonly users?: readonly UserUsage[];
   /** What counts against the store's quota, and that quota if there is one. */
   readonly database?: { readonly usedBytes: number; readonly quotaBytes?: number };
 }

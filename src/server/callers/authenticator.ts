@@ -7,6 +7,7 @@ import { EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import type { KeyInterval } from '#core/auth/key-interval.ts';
 import { authorizeRange } from '#core/apply/authorize.ts';
 import type { RangeRequest } from '#core/gen/rpc.ts';
+import type { UserUsage } from '#core/ports/usage-report.ts';
 import { SELF, type Caller } from './caller.ts';
 import type { Identity, TokenProvider } from './token-provider.ts';
 import { UserTraffic } from './user-traffic.ts';
@@ -122,6 +123,11 @@ export class Authenticator {
   /** Like requireAdmin(), but also admits users with the snapshot role. */
   async requireSnapshots(caller: Caller): Promise<void> {
     if (this.enabled) await this.permit(caller, (store, who) => store.checkAdmin(who, this.#deps.snapshotRole));
+  }
+
+  /** undefined unless `who` has the role root: a tenant must not learn the figures of others. */
+  usersFor(who: AuthInfo, windowSeconds: number): UserUsage[] | undefined {
+    return this.#deps.store.hasRole(who.username, ROOT) ? this.traffic.report(windowSeconds) : undefined;
   }
 
   maySaveSnapshots(username: string): boolean {

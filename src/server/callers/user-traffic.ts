@@ -54,6 +54,12 @@ export class UserTraffic {
     }
   }
 
+  /** The rates begin now. */
+  resetWindows(): void {
+    this.nextWindow();
+    this.nextWindow();
+  }
+
   /** The busiest user comes first. `seconds` is the time since the previous window began. */
   report(seconds: number): UserUsage[] {
     const rate = (count: number): number => Math.round((100 * count) / seconds) / 100;

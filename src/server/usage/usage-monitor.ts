@@ -101,6 +101,7 @@ export class UsageMonitor implements StoreObserver {
   reset(): void {
     this.#ledger = this.#newLedger();
     this.#cancelWindow?.();
+    this.#deps.authenticator.traffic.resetWindows();
     this.#beginWindow(this.#deps.clock.monotonicMs());
     this.#scanIfNeeded();
   }
@@ -120,6 +121,7 @@ export class UsageMonitor implements StoreObserver {
     const windowSeconds = Math.round(Math.max(WINDOW_MS_MIN, clock.monotonicMs() - this.#windowsMs[0])) / 1000;
     const report = await jobs.run(new WorkJob(buildReport(ledger, store, query, windowSeconds, this.#ledger)));
     authenticator.checkFresh(who);
+    const users = authenticator.usersFor(who, windowSeconds);
     const { quotaBytes } = limits;
     const database = { usedBytes: core.quotaUsedBytes(), ...(Number.isFinite(quotaBytes) && { quotaBytes }) };
     const warnings = [
@@ -129,7 +131,7 @@ export class UsageMonitor implements StoreObserver {
     ];
     const quotas = [...this.quotaUsage(scope), ...this.#tenantUsage(scope, report)];
     const tenants = this.#tenantCounts(scope);
-    return { ...report, quotas, ...(tenants.length > 0 && { tenants }), warnings, database };
+    return { ...report, quotas, ...(tenants.length > 0 && { tenants }), warnings, database, ...(users && { users }) };
   }
 
   /** The quotas within `scope`, and the full ones that enclose it. */
@@ -192,6 +194,7 @@ export class UsageMonitor implements StoreObserver {
     this.#windowsMs = [previousMs, nowMs];
     this.#cancelWindow = clock.after(WINDOW_MS, () => {
       this.#ledger.nextWindow();
+      this.#deps.authenticator.traffic.nextWindow();
       this.#logIdleQuotas();
       this.#beginWindow(nowMs);
     });

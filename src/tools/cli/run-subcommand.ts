@@ -76,9 +76,15 @@ export async function dataCommandModules(
   const { copyCommands } = await import('./copy/commands.ts');
   const { doctorCommands } = await import('./doctor/commands.ts');
   const { clusterCommands } = await import('./cluster/commands.ts');
-  return [dataCommands, backupCommands, undoCommands, copyCommands, doctorCommands, clusterCommands, auditCommands].flatMap((define) =>
-    define(output, access, ended),
-  );
+  return [
+    dataCommands,
+    backupCommands,
+    undoCommands,
+    copyCommands,
+    doctorCommands,
+    clusterCommands,
+    auditCommands,
+  ].flatMap((define) => define(output, access, ended));
 }
 
 /** Puts the global flags after the command. Those that it does not use get a warning, so that one alias fits all commands. */

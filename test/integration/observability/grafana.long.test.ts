@@ -50,7 +50,7 @@ test.skipIf(lacks(optional(program('prometheus'))))(
   async () => {
     const destination = await BackupDestination.make();
     ends.push(() => destination.remove());
-    const server = await startQuorate({ flags: [`--backup-to=${destination.url}`, '--prefix-quota=/app/=1MiB'] });
+    const server = await startQuorate({ flags: [`--backup-to=${destination.url}`, '--tenant-quota=/app/=1MiB'] });
     ends.push(() => server.stop());
     const client = new RawClient(server.endpoint);
     await client.put({ key: '/app/config/a', value: 'v' });

@@ -1,9 +1,11 @@
 /** A usage report as text. Names come last in each table, as in `du` and `top`, so that a long one shifts no column. */
 import type { Figures, KeyUsage, PrefixUsage, QuotaUsage, UsageReport } from '#core/ports/usage-report.ts';
 import { humanSize } from '#core/base/human-size.ts';
+import { safeText } from '#core/base/key-text.ts';
 
 const COUNTING =
   'INCOMPLETE: the count has not finished. Sizes are lower bounds, and prefixes and keys may be missing.';
+const USER_ROWS = 10;
 const ALARM_EFFECTS: Readonly<Record<string, string>> = {
   NOSPACE: 'the store rejects writes. Delete keys and compact, or raise the quota or the size of the volume.',
   CORRUPT: "the store rejects writes, because the members' data differ.",
@@ -18,6 +20,7 @@ export function usageText(report: UsageReport): string {
     summary(report),
     prefixTable(report),
     table(['USED', 'LIMIT', 'QUOTAS'], quotas.map(quotaRow)),
+    userTable(report),
     table(
       ['SIZE', 'LARGEST KEYS'],
       largestKeys.map((key) => [size(key.bytes), keyName(key)]),
@@ -60,6 +63,21 @@ function summary(report: UsageReport): string[] {
   if (fastest === undefined) return lines;
   const manager = fastest.manager === undefined ? '' : `, last written by ${fastest.manager}`;
   return [...lines, `Fastest growing: ${fastest.prefix} at ${growth(fastest.growthBytesPerSecond)}/s${manager}`];
+}
+
+function userTable({ users = [] }: UsageReport): string[] {
+  const rows = users
+    .slice(0, USER_ROWS)
+    .map(({ user, reads, sentBytes, readsPerSecond, sentBytesPerSecond, watches }) => [
+      number(reads),
+      size(sentBytes),
+      rate(readsPerSecond),
+      size(sentBytesPerSecond),
+      number(watches),
+      safeText(user),
+    ]);
+  const rest = users.length > USER_ROWS ? [`${number(users.length - USER_ROWS)} more users are in -w json.`] : [];
+  return [...table(['READS', 'SENT', 'READS/S', 'SENT/S', 'WATCHES', 'USERS OF THIS MEMBER'], rows), ...rest];
 }
 
 function prefixTable({ total, prefixes, other, windowSeconds }: UsageReport): string[] {

@@ -19,6 +19,7 @@ import { LEDGER_LIMITS } from '#core/usage/ledger.ts';
 import { exhaustedQuota, notableQuotas } from '#core/usage/quota.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { MemoryBackend } from '../../../support/memory-backend.ts';
+import { NO_USERS } from '../../../support/no-users.ts';
 
 const MB = 1_000_000;
 const QUOTAS = {
@@ -34,7 +35,7 @@ class Rig {
 
   constructor() {
     const { clock, store } = this;
-    const deps = { clock, store, jobs: new JobRunner(clock), logger: silentLogger };
+    const deps = { clock, store, authenticator: NO_USERS, jobs: new JobRunner(clock), logger: silentLogger };
     this.monitor = new UsageMonitor(deps as unknown as UsageMonitorDeps, QUOTAS);
   }
 

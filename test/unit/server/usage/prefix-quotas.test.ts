@@ -13,6 +13,7 @@ import { PrefixQuotas, type PuttingProposal } from '#server/usage/prefix-quotas.
 import { UsageMonitor, type UsageMonitorDeps } from '#server/usage/usage-monitor.ts';
 import { ManualTimers } from '../../../support/manual-clock.ts';
 import { MemoryBackend } from '../../../support/memory-backend.ts';
+import { NO_USERS } from '../../../support/no-users.ts';
 
 const SETTINGS = {
   prefixes: [{ prefix: '/full/', unit: 'keys', limit: 1, source: 'test' }],
@@ -33,7 +34,7 @@ beforeEach(async () => {
   const clock = new ManualTimers();
   store = new MvccStore(new WriteBuffer(new MemoryBackend()));
   core = { linearizable: () => {}, space: () => ({ freeBytes: Infinity, totalBytes: Infinity }) };
-  authenticator = { permit: () => {} };
+  authenticator = { ...NO_USERS, permit: () => {} };
   const jobs = new JobRunner(clock);
   const deps = { clock, store, core, authenticator, jobs, logger: silentLogger } as unknown as UsageMonitorDeps;
   const monitor = new UsageMonitor(deps, SETTINGS);

@@ -22,6 +22,7 @@ import { UsageMonitor } from '#server/usage/usage-monitor.ts';
 import { storedObject } from '../../../support/kubernetes-values.ts';
 import { ManualTimers } from '../../../support/manual-clock.ts';
 import { MemoryBackend } from '../../../support/memory-backend.ts';
+import { NO_USERS } from '../../../support/no-users.ts';
 
 const STORE_BYTES = 1_000_000;
 const CALLER = {} as Caller;
@@ -46,7 +47,7 @@ class Rig {
       space: () => ({ freeBytes: Math.max(0, STORE_BYTES - this.usedBytes), totalBytes: STORE_BYTES }),
       proposeInternal: ({ request }: Proposal<'compaction'>) => Promise.resolve(this.compact(request.revision)),
     };
-    const authenticator = { permit: () => {}, checkFresh: () => {} };
+    const authenticator = { ...NO_USERS, permit: () => {}, checkFresh: () => {} };
     const logger = { ...silentLogger, warn: this.warn };
     const jobs = new JobRunner(clock);
     this.server = { clock, store, core, node, authenticator, jobs, logger, limits: {} } as unknown as Server;
