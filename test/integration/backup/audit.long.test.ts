@@ -60,7 +60,11 @@ async function audit(...args: string[]): Promise<Audit> {
   expect(out, error).not.toBe('');
   const lines = out.split('\n').map((line) => JSON.parse(line) as ChangeRecord);
   const summary = lines.pop() as unknown as Summary;
-  return { exitCode, error, summary, changes: lines.map(({ time: _, ...change }) => change) };
+  const changes = lines.map(({ time, ...change }) => {
+    expect(Date.now() - Date.parse(time)).toBeLessThan(3_600_000);
+    return change;
+  });
+  return { exitCode, error, summary, changes };
 }
 
 beforeAll(async () => {
