@@ -20,7 +20,7 @@ export class Announcements {
     // Once per run, so that a batch counts its runs with announcements.
     if (this.#lastMs === -Infinity) marks.hit('announced');
     this.#lastMs = nowMs;
-    const earlier = nodes.find(({ isEarlierRelease }) => isEarlierRelease)?.name;
+    const earlier = nodes[plan.knobs.earlierRelease ?? -1]?.name;
     const urls = member?.state.cluster.members().flatMap(({ peerURLs }) => peerURLs) ?? [];
     const isMixed = earlier !== undefined && urls.some((url) => roster.nameAt(url) === earlier);
     require(!isMixed, 'announced beside an earlier release', () => `${name} announces, and ${earlier} is a member`);

@@ -341,14 +341,6 @@ export class SimNode {
     return this.#knobs.damage?.ignoresNotes === true;
   }
 
-  get isEarlierRelease(): boolean {
-    return this.#host.nodes.indexOf(this) === this.#knobs.earlierRelease;
-  }
-
-  get announcerMode(): MemberDeps['announcerMode'] {
-    return this.isEarlierRelease ? 'never' : (this.#knobs.announcerMode ?? 'never');
-  }
-
   get mayDiffer(): boolean {
     return this.#knobs.strayLeases !== undefined;
   }
@@ -621,7 +613,7 @@ export class SimProcess {
       onFatal: (what, error) => this.#fatal(what, error),
       ...this.node.smallLimits,
       rangeChunkBytes: RANGE_CHUNK_BYTES,
-      announcerMode: this.node.announcerMode,
+      announcerMode: this.#host.announcerModeOf(this.node),
       backup: this.#host.backup?.writerFor(this),
       onEntry: (entry) => {
         if (this.alive) this.#host.entry(this, entry);

@@ -14,6 +14,7 @@ import {
   type RoundTrip,
   type OutgoingSnapshot,
 } from '#server/peers/peer-transport.ts';
+import type { AnnouncerMode } from '#server/raft/announcer.ts';
 import type { Mutation } from '../mutations.ts';
 import type { Links } from './links.ts';
 import type { Marks } from './marks.ts';
@@ -43,6 +44,8 @@ export interface PeersHost {
   readonly nodes: readonly SimNode[];
   readonly roster: Roster;
   readonly mutation: Mutation | undefined;
+  /** With `never`, the member declares no support for announcements, like an earlier release. */
+  announcerModeOf(node: SimNode): AnnouncerMode;
   /** A snapshot begins to arrive at the node. */
   snapshotArrives(node: SimNode): void;
   /** False where the message would cause a loss that no member could detect. */
@@ -256,7 +259,8 @@ export class SimPeers implements PeerNetwork, PeerTransport {
       if (handler.isRemoved(from)) return sender.#hearOfRemoval(this.#process.node);
       this.#remotes.set(from, sender.#process.node);
     }
-    if (message.type === MessageType.MsgHeartbeat && this.#process.node.isEarlierRelease) message.rejectHint = 0;
+    if (message.type === MessageType.MsgHeartbeat && this.#host.announcerModeOf(this.#process.node) === 'never')
+      message.rejectHint = 0;
     if (message.type !== MessageType.MsgSnapStatus || !this.#process.node.ignoresNotes) handler.process(message);
   }
 

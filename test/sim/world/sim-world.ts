@@ -3,6 +3,7 @@ import { must } from '#core/base/assert.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import type { Entry, Message } from '#core/gen/raftpb.ts';
 import type { ResponseHeader } from '#core/gen/rpc.ts';
+import type { AnnouncerMode } from '#server/raft/announcer.ts';
 import { PowerLoss, StaleFile } from '../../support/memory-file-system.ts';
 import { checkAbandonedWrites } from '../checks/abandoned-writes.ts';
 import { Announcements } from '../checks/announcements.ts';
@@ -333,6 +334,11 @@ export class SimWorld implements NodeHost {
     else this.incidents.sentByDiverged(process, message);
     this.timedLoss.sent(process.node, message);
     if (process.node.divergence === undefined) this.announcements.sent(process, message);
+  }
+
+  announcerModeOf(node: SimNode): AnnouncerMode {
+    const { announcerMode = 'never', earlierRelease } = this.plan.knobs;
+    return this.nodes.indexOf(node) === earlierRelease ? 'never' : announcerMode;
   }
 
   mayReach(node: SimNode, message: Message): boolean {
