@@ -3,8 +3,11 @@ import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { freePort } from './free-port.ts';
@@ -22,6 +25,8 @@ export class ControlPlane {
   readonly #dir = mkdtempSync(join(tmpdir(), 'quorate-control-plane-'));
   readonly #kubeconfig = `--kubeconfig=${join(this.#dir, 'kubeconfig')}`;
   readonly #processes = new Map<string, ChildProcess>();
+  #apiServerFlags: readonly string[] = [];
+  #server = { port: 0, token: '' };
   #logTail = '';
 
   /** With `tlsFlags`, `endpoint` is a list of URLs. */
@@ -31,8 +36,17 @@ export class ControlPlane {
     isEncrypted: boolean,
     tlsFlags: readonly string[] = [],
   ): Promise<void> {
+    const servers = `--etcd-servers=${tlsFlags.length > 0 ? '' : 'http://'}${endpoint}`;
+    await this.configure(isEncrypted);
+    await this.startApiServer([servers, ...tlsFlags, `--etcd-prefix=${etcdPrefix}`, '--etcd-compaction-interval=0']);
+    await this.restartControllers();
+  }
+
+  /** Chooses the port and the keys, which outlast a restart. */
+  async configure(isEncrypted: boolean): Promise<void> {
     const port = await freePort();
     const token = randomBytes(16).toString('hex');
+    this.#server = { port, token };
     const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
     const key = this.#file('key', privateKey.export({ type: 'pkcs1', format: 'pem' }).toString());
     this.#file('kubeconfig', {
@@ -47,11 +61,7 @@ export class ControlPlane {
       kind: 'EncryptionConfiguration',
       resources: [{ resources: ['*.*'], providers: [isEncrypted ? { aesgcm } : { identity: {} }] }],
     });
-    this.#spawn('kube-apiserver', [
-      `--etcd-servers=${tlsFlags.length > 0 ? '' : 'http://'}${endpoint}`,
-      ...tlsFlags,
-      `--etcd-prefix=${etcdPrefix}`,
-      '--etcd-compaction-interval=0',
+    this.#apiServerFlags = [
       `--encryption-provider-config=${encryption}`,
       '--bind-address=127.0.0.1',
       '--advertise-address=127.0.0.1',
@@ -63,19 +73,23 @@ export class ControlPlane {
       `--service-account-signing-key-file=${key}`,
       '--service-account-issuer=https://127.0.0.1',
       '--service-cluster-ip-range=10.96.0.0/16',
-    ]);
-    await this.waitFor('get --raw /readyz', 'ok');
-    await this.restartControllers();
+    ];
+  }
+
+  async startApiServer(storeFlags: readonly string[]): Promise<void> {
+    this.#spawn('kube-apiserver', [...storeFlags, ...this.#apiServerFlags]);
+    await this.#until('/readyz', () => this.request('GET', '/readyz'), 'ok');
   }
 
   /** Resolves once the garbage collector runs, which it shows by deleting an orphan. */
-  async restartControllers(): Promise<void> {
-    await this.#kill('kube-controller-manager');
+  async restartControllers(...flags: readonly string[]): Promise<void> {
+    await this.kill('kube-controller-manager');
     this.#spawn('kube-controller-manager', [
       this.#kubeconfig,
       '--leader-elect=false',
       '--secure-port=0',
       `--flex-volume-plugin-dir=${join(this.#dir, 'plugins')}`,
+      ...flags,
     ]);
     const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'absent', uid: crypto.randomUUID() }];
     await this.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'orphan', ownerReferences } });
@@ -85,7 +99,9 @@ export class ControlPlane {
   /** The command is split at spaces. */
   async kubectl(command: string): Promise<string> {
     const args = [this.#kubeconfig, `--cache-dir=${join(this.#dir, 'cache')}`, ...command.split(' ')];
-    return (await promisify(execFile)(join(BIN, 'kubectl'), args, { timeout: WAIT_MS })).stdout.trim();
+    return (
+      await promisify(execFile)(join(BIN, 'kubectl'), args, { timeout: WAIT_MS, maxBuffer: 2 ** 26 })
+    ).stdout.trim();
   }
 
   async create(...items: readonly object[]): Promise<void> {
@@ -93,17 +109,32 @@ export class ControlPlane {
   }
 
   /** Repeats a kubectl command until it prints the expected text. */
-  async waitFor(command: string, expected: string): Promise<void> {
+  waitFor(command: string, expected: string): Promise<void> {
+    return this.#until(`kubectl ${command}`, () => this.kubectl(command), expected);
+  }
+
+  /** Much cheaper than kubectl. Resolves to the body, and rejects with it unless the status is a success. */
+  async request(method: string, path: string, body?: object): Promise<string> {
+    const { port, token } = this.#server;
+    const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+    const call = request({ host: '127.0.0.1', port, method, path, headers, rejectUnauthorized: false });
+    const [response] = (await once(call.end(body && JSON.stringify(body)), 'response')) as [IncomingMessage];
+    const content = await text(response);
+    if ((response.statusCode ?? 0) >= 300) throw new Error(`${method} ${path}: ${content}`);
+    return content;
+  }
+
+  async #until(what: string, read: () => Promise<string>, expected: string): Promise<void> {
     for (const deadlineMs = performance.now() + WAIT_MS; ; await sleep(2000)) {
-      const printed = await this.kubectl(command).catch(String);
+      const printed = await read().catch(String);
       if (printed === expected) return;
       if (performance.now() > deadlineMs || [...this.#processes.values()].some(({ exitCode }) => exitCode !== null))
-        throw new Error(`kubectl ${command} printed:\n${printed}\nexpected:\n${expected}\nlog:\n${this.#logTail}`);
+        throw new Error(`${what} printed:\n${printed}\nexpected:\n${expected}\nlog:\n${this.#logTail}`);
     }
   }
 
   async stop(): Promise<void> {
-    for (const name of this.#processes.keys()) await this.#kill(name);
+    for (const name of this.#processes.keys()) await this.kill(name);
     rmSync(this.#dir, { recursive: true, force: true });
   }
 
@@ -118,8 +149,9 @@ export class ControlPlane {
     this.#processes.set(name, child);
   }
 
-  async #kill(name: string): Promise<void> {
+  async kill(name: string): Promise<void> {
     const child = this.#processes.get(name);
+    this.#processes.delete(name);
     if (child?.kill('SIGKILL') === true) await once(child, 'exit');
   }
 }
