@@ -65,7 +65,7 @@ export const COMMAND_NOTES: Readonly<Record<string, string>> = {
   usage: USAGE,
   copy: COPY,
   restore: `With \`--prefix\`, here and in \`snapshot restore\`, the new store holds only the prefix's current keys and their leases. Its revision is always raised, by default by at least a billion.
-The volume needs temporary space for the whole backup. To restore several members from a backup that is still written, give each the same \`--at-revision\`.`,
+The volume needs temporary space for the whole backup. Several members each need the same \`--at-revision\`.`,
   undo: `[undo.md](undo.md) explains what it changes. \`-w json\` prints one line: a [list](../src/tools/cli/undo/list-deletions.ts), whose rows have the \`options\` that undo them, or a
 [plan](../src/tools/cli/undo/plan-report.ts), also when applying it fails. \`usage\`, \`undo\` and \`history\` write an unprintable byte of a key as \`\\xNN\` and a backslash as \`\\\\\`, and accept the same.`,
   audit: `[audit.md](audit.md) explains what it shows. \`-w json\` prints [these fields](../src/tools/cli/audit/report.ts). A change of users or roles has the revision of the last write before it.`,

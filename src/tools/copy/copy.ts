@@ -48,7 +48,6 @@ export async function copyPrefix(request: CopyRequest): Promise<CopyResult> {
       revision,
       readAt: mode === 'move' && !source.isLive ? await source.currentRevision() : readAt,
       isCounterpart: (original, copy) => run.leases.adopt(original, copy),
-      mayHaveExpired: false,
     });
     await write(destination, [{ key: marker.key, value: undefined, guard: marker.modRevision }]);
     return result;
@@ -68,7 +67,7 @@ export async function compareCopy(request: CopyRequest): Promise<CopyResult> {
   const readAt = request.revision === undefined && source.isLive ? NOW : revision;
   await checkSource(request, readAt);
   const isCounterpart = (original: bigint, copy: bigint): boolean => (original === 0n) === (copy === 0n);
-  return verifyCopy(request, { revision, readAt, isCounterpart, mayHaveExpired: true });
+  return verifyCopy(request, { revision, readAt, isCounterpart });
 }
 
 /** A repeated clone continues with the state that it began with, while the source still has that. */
@@ -109,7 +108,7 @@ async function checkKeys(run: Run): Promise<void> {
   for await (const pair of pairsAt(run, readAt)) {
     const { original, copy } = pair;
     if (original === undefined) {
-      if (await isExpired(run, pair, { mayHaveExpired: false })) continue;
+      if (await isExpired(run, pair)) continue;
       throw new Mismatch(differenceText(pair));
     }
     checkUnchanged(original, revision);

@@ -33,6 +33,6 @@ export interface CopyResult {
   readonly revision: number;
   readonly keys: number;
   readonly bytes: number;
-  /** Keys that only one side has, because their lease has ended. */
+  /** Keys that only one side has, because their lease has ended in the source. */
   readonly expired: number;
 }

@@ -14,8 +14,6 @@ export interface Verification {
   /** No key of the source may be newer. */
   readonly revision: number;
   readonly isCounterpart: (originalLease: bigint, copyLease: bigint) => boolean;
-  /** Whether the destination's leases may have ended before the source's, because no client renews them yet. */
-  readonly mayHaveExpired: boolean;
 }
 
 export async function verifyCopy(request: CopyRequest, verification: Verification): Promise<CopyResult> {
@@ -25,7 +23,7 @@ export async function verifyCopy(request: CopyRequest, verification: Verificatio
     const { key, original, copy } = pair;
     if (original !== undefined) checkUnchanged(original, revision);
     if (original === undefined || copy === undefined) {
-      if (!(await isExpired(request, pair, verification))) throw new Mismatch(differenceText(pair));
+      if (!(await isExpired(request, pair))) throw new Mismatch(differenceText(pair));
       result.expired++;
     } else if (equalBytes(original.value, copy.value) && isCounterpart(original.lease, copy.lease)) {
       result.keys++;
@@ -43,16 +41,11 @@ export function checkUnchanged({ key, modRevision }: KeyValue, revision: number)
 }
 
 /** For a key that only one side has. An expiry is no client's write, and stopping the clients causes it. */
-export async function isExpired(
-  { source, destination, mode }: CopyRequest,
-  { original, copy }: CopyPair,
-  { mayHaveExpired }: Pick<Verification, 'mayHaveExpired'>,
-): Promise<boolean> {
+export async function isExpired({ source, mode }: CopyRequest, { original, copy }: CopyPair): Promise<boolean> {
   const { lease } = (original ?? copy) as KeyValue;
   // The source does not know the leases of a clone.
   if (lease === 0n || (original === undefined && mode === 'clone')) return false;
-  if ((await source.leaseTtl(lease)) === undefined) return true;
-  return mayHaveExpired && original !== undefined && (await destination.leaseTtl(lease)) === undefined;
+  return (await source.leaseTtl(lease)) === undefined;
 }
 
 export function differenceText({ key, original, copy }: CopyPair): string {

@@ -166,9 +166,24 @@ test.each([
   expect((await source.client.range({ key: 'last' })).header.revision).toBe(revision);
 });
 
-test('restore refuses a prefix without keys, and --exact', async () => {
+test('restore refuses a prefix without keys, --exact, and several members without a revision', async () => {
+  const members = '--initial-cluster=default=http://localhost:2380,other=http://localhost:2381';
+  await expect(backup.restore('--prefix=/t/a/', members)).rejects.toThrow('needs --at-revision');
+  await backup.restore('--prefix=/t/a/', members, `--at-revision=${states[2]!.revision}`);
   await expect(backup.restore('--prefix=/t/typo/')).rejects.toThrow('no keys under /t/typo/');
   await expect(backup.restore('--prefix=/t/a/', '--exact')).rejects.toThrow('leave out --exact');
+});
+
+test('--verify misses a key as long as its lease is alive in the source', async () => {
+  const { ID: lease } = await source.client.leaseGrant({ TTL: 3600 });
+  await source.client.put({ key: '/leased/key', lease });
+  const empty = await Target.start('quorate');
+  try {
+    const verified = await copy('--verify', '--prefix=/leased/', `--dest-endpoints=${empty.server.endpoint}`);
+    expect(verified).toMatchObject({ exitCode: 1, error: expect.stringContaining('lacks /leased/key') });
+  } finally {
+    await empty.stop();
+  }
 });
 
 test('a rewind to a relative time names the revision, and restores it', async () => {

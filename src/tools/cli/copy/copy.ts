@@ -135,7 +135,7 @@ function reportText({ action, source, prefix, destinationPrefix, revision, keys,
     action === 'verify'
       ? `The destination's ${destinationPrefix} equals ${origin}: ${size}.`
       : `Copied ${origin} to ${destinationPrefix}, and verified it: ${size}.`,
-    ...(expired > 0 ? [`Not compared, because their leases have ended: ${expired} keys.`] : []),
+    ...(expired > 0 ? [`Keys that only one side has, because their leases have ended in the source: ${expired}.`] : []),
     ...(action === 'move'
       ? ['The source keeps its keys. Start the clients on the destination, then delete them.']
       : []),

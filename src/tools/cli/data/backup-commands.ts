@@ -160,6 +160,9 @@ function restoring(
           const member = newMember(args);
           if (member.prefix !== undefined && args['exact'] === true)
             throw new BadArguments('--prefix always raises the revision: leave out --exact');
+          // Members with different states would get the same raised revision.
+          if (member.prefix !== undefined && member.initialCluster.length > 1 && target.revision === undefined)
+            throw new BadArguments('--prefix with several members needs --at-revision: give each the same one');
           return withBackupAt(text(args, 'from'), output, async (store) => {
             const { restoreBackup } = await import('#member/restore/restore-backup.ts');
             const exact = args['exact'] === true;
