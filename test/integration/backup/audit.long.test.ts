@@ -182,6 +182,20 @@ test('a period that reaches beyond either end of the backup fails', async () => 
   expect((await audit(from)).exitCode).toBe(0);
 });
 
+test('a period long after the end of a stopped backup fails, and one soon after it warns', async () => {
+  const recent = await audit('--since=1ms');
+  expect(recent).toMatchObject({
+    exitCode: 0,
+    changes: [],
+    error: expect.stringContaining('Warning: the backup ends at'),
+  });
+  const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 72 * 3_600_000);
+  const late = await audit('--since=2h').finally(() => now.mockRestore());
+  const missing = [{ firstRevision: model.revision + 1, lastRevision: null, cause: 'after its end' }];
+  expect(late).toMatchObject({ exitCode: 1, changes: [], summary: { missing } });
+  expect(late.error).toContain(`lacks any change from revision ${model.revision + 1} on`);
+});
+
 test('the table, `history` and the log name the user, and show no value and no password', async () => {
   const { out } = await runQuorate('audit', `--from=${destination.url}`);
   expect(out).toMatch(/^2 +20\S+Z +root +permission-granted +role a, READWRITE, prefix \/a\/$/m);

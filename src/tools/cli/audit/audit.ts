@@ -33,6 +33,10 @@ export async function audit(given: CommandContext): Promise<string> {
   const generations = await withBackupAt(text(args, 'from'), output, (store) =>
     withTemporaryDirectory('audit', (dir) => follow({ ...given, args }, store, join(dir, 'replay'), period, trail)),
   );
+  if (trail.earlyEndMs !== undefined) {
+    const end = new Date(trail.earlyEndMs).toISOString();
+    output.error(`Warning: the backup ends at ${end}: the cluster has been idle since then, or has stopped writing it`);
+  }
   const missing = trail.missing.filter(
     ({ firstRevision, lastRevision, auth }) => (wantsKeys && firstRevision <= lastRevision) || (wantsAuth && auth),
   );
@@ -89,7 +93,7 @@ async function follow(
       read.add(chain.generation.text);
       await replayChain({ ...replay, key, observe }, chain);
     }
-    trail.finish(end);
+    trail.finish(end, Date.now());
     for (const problem of damaged.values()) output.error(`Warning: ${problem}`);
     return [...read];
   });

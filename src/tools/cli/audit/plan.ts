@@ -33,7 +33,9 @@ export function planAudit(
   doneIndex: number | undefined,
 ): AuditPlan {
   const idle = generations.flatMap(({ clockRecords = [] }) => clockRecords.filter(({ kind }) => kind === 'idle'));
-  const points: Stamp[] = [...restorePointsOf(...generations), ...idle].sort((a, b) => a.index - b.index);
+  const points: Stamp[] = [...restorePointsOf(...generations), ...idle].sort(
+    (a, b) => a.index - b.index || a.timeMs - b.timeMs,
+  );
   const mayFollow = (point: Stamp): boolean => point.timeMs >= period.sinceMs && point.revision >= period.firstRevision;
   const mayPrecede = (point: Stamp): boolean => point.timeMs <= period.untilMs && point.revision <= period.lastRevision;
   // An entry has the time of the first point that includes it.

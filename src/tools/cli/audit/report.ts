@@ -82,6 +82,7 @@ export function summaryText({ changes, after, through, generations }: Summary): 
 }
 
 export function missingText({ firstRevision: first, lastRevision: last, auth, cause }: Missing): string {
+  if (last === Infinity) return `any change from revision ${first} on (${cause})`;
   if (first > last) return `changes of users or roles at revision ${last} (${cause})`;
   return `${gapText({ first, last })}${auth ? ', and any change of users or roles among them' : ''} (${cause})`;
 }

@@ -5,6 +5,7 @@
  * nothing. Where entries are missing, the states on both sides show whether they changed keys or permissions.
  */
 import type { Stamp } from '#adapters/backup/clock-records.ts';
+import { IDLE_MS_MAX } from '#adapters/backup/locate-time.ts';
 import type { AuthChange } from '#core/ports/auth-change.ts';
 import { decodeKeyValue } from '#core/gen/mvccpb.ts';
 import type { ReplayedEntry, ReplayedStore, Writer } from '#core/ports/directory-access.ts';
@@ -24,7 +25,7 @@ export type AuditEvent =
 
 /** Changes within the period that the backup cannot show. */
 export interface Missing {
-  /** The revisions; none if `lastRevision` is below `firstRevision`. */
+  /** The revisions; none if `lastRevision` is below `firstRevision`. An open end is Infinity, and null in JSON. */
   readonly firstRevision: number;
   readonly lastRevision: number;
   /** Whether users, roles or authentication changed there, or may have. */
@@ -47,6 +48,8 @@ export class Trail {
   /** The first and the latest state that were seen. */
   first: Position | undefined;
   last: Position | undefined;
+  /** The backup's end, if the period is not known to lack changes, but the writer may have stopped there. */
+  earlyEndMs: number | undefined;
   readonly #period: Period;
   readonly #visit: (event: AuditEvent) => void;
 
@@ -87,16 +90,20 @@ export class Trail {
   }
 
   /** All replays are done. `end`: see AuditPlan. */
-  finish(end: Stamp): void {
+  finish(end: Stamp, nowMs: number): void {
     const { last = EMPTY_STORE } = this;
     if (end.index > last.index) this.#skipped(last, end, 'in a gap');
-    // A revision that was asked for by its number must be there. A time is not evidence of a change.
-    const { firstRevision, lastRevision, untilMs } = this.#period;
-    const asked = Number.isFinite(lastRevision) ? lastRevision : firstRevision;
+    const { sinceMs, untilMs, firstRevision, lastRevision } = this.#period;
     const known = Math.max(last.revision, end.revision);
-    if (asked <= known || end.timeMs > untilMs) return;
-    const revisions = { firstRevision: Math.max(firstRevision, known + 1), lastRevision: asked };
-    this.missing.push({ ...revisions, auth: true, cause: 'after its end' });
+    if (known >= lastRevision || end.timeMs > untilMs) return;
+    // A period without any bound ends with the backup.
+    const isBounded = [sinceMs, untilMs, firstRevision, lastRevision].some(Number.isFinite);
+    const hasStopped = Math.min(untilMs, nowMs) - end.timeMs > IDLE_MS_MAX;
+    const lacksRevision = Number.isFinite(lastRevision) || firstRevision > known;
+    if (lacksRevision || (isBounded && hasStopped)) {
+      const revisions = { firstRevision: Math.max(firstRevision, known + 1), lastRevision };
+      this.missing.push({ ...revisions, auth: true, cause: 'after its end' });
+    } else if (hasStopped || sinceMs > end.timeMs) this.earlyEndMs = end.timeMs;
   }
 
   #skipped(from: Position, to: Position, cause: Missing['cause']): void {
