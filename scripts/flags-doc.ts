@@ -57,8 +57,8 @@ const PREFIX_QUOTAS = `### Rules of prefix quotas
 The store is short of space when less than 10% is free, by \`--quota-backend-bytes\` or by its volume.
 
 - The *excess* of a limited prefix is its history, plus its live bytes beyond its limit in bytes. With only a limit in keys, all live bytes count. A key belongs to its innermost limited prefix.
-- In a shortage, a prefix whose excess exceeds the free space rejects puts with \`prefix quota exceeded\`, until a compaction frees space. Keys without a limit can still raise NOSPACE.
-- Deletes pass. Two kinds of single puts pass too, each up to an eighth of the free space, per prefix and member: keys of at most 4 KiB under \`leases/\` and \`masterleases/\`, and updates of an object with a \`deletionTimestamp\`. An encrypted object does not show that field.
+- In a shortage, a prefix whose excess exceeds the free space rejects puts with \`prefix quota exceeded\`, until space is freed: by a compaction, and for live bytes by deletes before it. A member counts a put once per member, because all may admit one at once. Keys without a limit can still raise NOSPACE.
+- Deletes pass. Two kinds of single puts pass too, each up to an eighth of the free space, per prefix, member and compaction: keys of at most 4 KiB under \`leases/\` and \`masterleases/\`, and updates of an object with a \`deletionTimestamp\`. An encrypted object does not show that field.
 - With \`--early-compaction\`, the leader compacts once less than 15% is free. It picks the oldest revision that frees a quarter of the store, or else the newest that is five minutes old. It does nothing if that would add less than a quarter to the free space.
   Its warning names the revisions that it gave up, and \`quorate_early_compactions_total\` counts it. After a start or an installed snapshot, a member first waits five minutes.
 - The same rule shares leases and watches among users other than root. Within the last 10% of their [limits](limits.md), a user who holds more than is left gets \`too many requests\`. Leases also count against a shortage of space.

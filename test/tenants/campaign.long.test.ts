@@ -20,6 +20,10 @@ test(`no tenant harms or reads another in ${ROUNDS} rounds`, { timeout: ROUNDS *
   }
 });
 
+test('large writes in flight on three members do not overrun the store (seed 1110016)', async () => {
+  expect(await runRound(planRound(1_110_016))).toBeUndefined();
+});
+
 test.skipIf(lacks(releaseCommit('0.7.0'))).for<[Flood, RegExp]>([
   ['updates', /^bystander: .*space exceeded/],
   ['watches', /^bystander: .*too many requests/],

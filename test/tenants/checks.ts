@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { storedObject } from '../support/kubernetes-values.ts';
 import { text } from '../support/values.ts';
+import { requestBytesOf } from './floods.ts';
 import { PARENT, type Plan } from './plan.ts';
 import type { Tenant } from './tenant.ts';
 
@@ -65,7 +66,9 @@ export async function checkRefusals(plan: Plan, flooder: Tenant, refusals: reado
     assert.ok((quotas[0]?.used ?? 0) >= limit.amount, 'creates were refused within the quota');
   } else {
     const share = (database?.usedBytes ?? 0) / storeBytes;
-    assert.ok(share > 0.8, `puts were refused in a store that is ${Math.round(100 * share)}% full`);
+    // Each member may admit the largest request at the same time.
+    const inFlightShare = (plan.members * requestBytesOf(plan)) / storeBytes;
+    assert.ok(share > 0.88 - inFlightShare, `puts were refused in a store that is ${Math.round(100 * share)}% full`);
   }
 }
 

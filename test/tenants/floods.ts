@@ -43,6 +43,11 @@ async function createObjects(tenant: Tenant, valueBytes: number): Promise<void> 
   await Promise.all(Array.from({ length: OBJECTS }, (_, at) => tenant.put(objectPath(at), randomBytes(valueBytes))));
 }
 
+/** What one request of a flood of puts stores. */
+export function requestBytesOf({ flood, valueBytes }: Plan): number {
+  return valueBytes * (flood === 'enlargements' ? 10 : flood === 'rewrites' ? 4 : 1);
+}
+
 function objectPath(at: number): string {
   return `configmaps/default/flood-${at}`;
 }
@@ -59,7 +64,7 @@ export const RUNS: Readonly<Record<Flood, Run>> = {
   /** The keys are created within the quota, and then grow far beyond it. */
   async enlargements(tenant, plan) {
     await createObjects(tenant, 10);
-    const value = randomBytes(plan.valueBytes * 10);
+    const value = randomBytes(requestBytesOf(plan));
     return overfill(plan, value.length, (at) => tenant.put(objectPath(at % OBJECTS), value));
   },
   /** Tiny requests, each of which writes four stored values again. */
@@ -67,7 +72,7 @@ export const RUNS: Readonly<Record<Flood, Run>> = {
     const keys = [0, 1, 2, 3].map((at) => tenant.prefix + objectPath(at));
     for (const key of keys) await tenant.client.put({ key, value: randomBytes(plan.valueBytes) });
     const success = keys.map((key) => ({ request_put: { key, ignore_value: true } }));
-    return overfill(plan, keys.length * plan.valueBytes, () => tenant.client.txn({ success }));
+    return overfill(plan, requestBytesOf(plan), () => tenant.client.txn({ success }));
   },
   leases(tenant) {
     return repeat(64, LEASES_MAX, () => tenant.client.leaseGrant({ TTL: 3600 }));

@@ -3,6 +3,8 @@
  * store with history and with enlarged values: its excess.
  */
 import { startsWithBytes, toBinaryString } from '../base/bytes.ts';
+import { humanSize } from '../base/human-size.ts';
+import { keyText } from '../base/key-text.ts';
 import { causesShortage, type Space } from '../base/shortage.ts';
 import { outermost, type Account } from './account.ts';
 import type { Ledger } from './ledger.ts';
@@ -11,6 +13,19 @@ import { limitedPrefixes, limitsCovering, type Limited, type QuotaSettings } fro
 export interface Excess {
   readonly prefix: Uint8Array;
   readonly bytes: number;
+  /** The part that no compaction removes. */
+  readonly liveBytes: number;
+}
+
+/** What the prefix holds, and what lets it write again. */
+export function excessText({ prefix, bytes, liveBytes }: Excess): string {
+  const name = keyText(prefix);
+  if (liveBytes <= bytes / 2)
+    return `${name} rejects puts until a compaction: it holds ${humanSize(bytes - liveBytes)} of history`;
+  return (
+    `${name} rejects puts: it holds ${humanSize(liveBytes)} of live values that no quota in bytes covers. ` +
+    'Delete keys and compact, raise or set its quota in bytes, or enlarge the store'
+  );
 }
 
 /**
@@ -33,10 +48,8 @@ export function excessAt(
     inner.reduce((sum, each) => sum - measure(each), measure(account));
   const limitsBytes = own.flatMap(({ limit }) => (limit.unit === 'bytes' ? limit.limit : []));
   const allowedBytes = limitsBytes.length === 0 ? 0 : Math.min(...limitsBytes);
-  return {
-    prefix: account.prefix,
-    bytes: rest(historyOf) + Math.max(0, rest(({ liveBytes }) => liveBytes) - allowedBytes),
-  };
+  const liveBytes = Math.max(0, rest((each) => each.liveBytes) - allowedBytes);
+  return { prefix: account.prefix, bytes: rest(historyOf) + liveBytes, liveBytes };
 }
 
 /** A scan that is under way has not seen all of the history, but the member has seen the writes since it began. */

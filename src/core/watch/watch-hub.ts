@@ -116,8 +116,6 @@ export class WatchHub {
   readonly #missed: MissedHistory;
   readonly #catchUp: CatchUp;
   readonly #host: StreamHost;
-  /** By user. */
-  readonly #holdings = new Map<string, Holding>();
   readonly #streams = new Set<WatchStream>();
   /** All revisions up to it were notified, or applied before the hub began. */
   #currentRev: number;
@@ -353,7 +351,7 @@ export class WatchHub {
       keyBytesMax: this.#options.keyBytesMax,
       mustSqueeze: () => this.memory?.isShort === true,
       isOutOfMemory: () => this.memory?.isExhausted === true,
-      holdingOf: (user) => this.#holdings.getOrInsert(user, { watchers: 0, keyBytes: 0 }),
+      holdings: new Map(),
       holdsTooMuch: (holding, keyBytes) => this.#holdsTooMuch(holding, keyBytes),
       watchersChanged: () => this.memory?.setWatchBytes(this.#registry.size * WATCHER_BYTES + this.#registry.keyBytes),
       run: (operation) => this.#run(operation),

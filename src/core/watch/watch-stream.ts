@@ -7,8 +7,10 @@ import { keyBytesOf, type WatcherRegistry } from './watcher-registry.ts';
 import { NO_DELETE, NO_PUT, PREV_KV } from './variant.ts';
 import { Watcher, type WatcherStream } from './watcher.ts';
 
-/** The watchers of one user, or of one stream. */
+/** The open streams of one user, and their watchers. */
 export interface Holding {
+  readonly user: string;
+  streams: number;
   watchers: number;
   keyBytes: number;
 }
@@ -24,7 +26,8 @@ export interface StreamHost {
   /** Whether a stream above SQUEEZED_BYTES_MAX is full. */
   mustSqueeze(): boolean;
   isOutOfMemory(): boolean;
-  holdingOf(user: string): Holding;
+  /** By user. The streams add and remove the entries. */
+  readonly holdings: Map<string, Holding>;
   /** Whether a further watch with this key size would leave other users less than `holding`, near a limit. */
   holdsTooMuch(holding: Holding, keyBytes: number): boolean;
   /** Call after watchers were created or closed. */
@@ -95,8 +98,9 @@ export class WatchStream implements WatcherStream {
 
   /** From now on, the stream's watchers count against this user's share. A stream has one user. */
   chargeTo(user: string): void {
-    if (this.#holding !== undefined) return;
-    this.#holding = this.#host.holdingOf(user);
+    if (this.#holding !== undefined || this.#closed) return;
+    this.#holding = this.#host.holdings.getOrInsert(user, { user, streams: 0, watchers: 0, keyBytes: 0 });
+    this.#holding.streams++;
     this.#holding.watchers += this.#watchers.size;
     this.#holding.keyBytes += this.#keyBytes;
   }
@@ -123,6 +127,7 @@ export class WatchStream implements WatcherStream {
     this.#host.run(() => {
       for (const watcher of this.#watchers.values()) this.#host.registry.close(watcher);
       this.#count(-this.#watchers.size, -this.#keyBytes);
+      if (this.#holding !== undefined && --this.#holding.streams === 0) this.#host.holdings.delete(this.#holding.user);
       this.#watchers.clear();
       this.#host.watchersChanged();
       this.#host.backlogChanged(-this.#backlogBytes, -this.#pendingEvents);

@@ -47,8 +47,8 @@ export function shareWithWatches(pool: MemoryPool, hub: WatchHub, limit: WriteLi
       return !pool.admitsWatch;
     },
     get space() {
-      const { limitBytes, usedBytes } = pool.standing;
-      return { freeBytes: limitBytes - usedBytes, totalBytes: limitBytes };
+      const totalBytes = pool.watchLimitBytes;
+      return { freeBytes: totalBytes - pool.standing.usedBytes, totalBytes };
     },
     get isShort() {
       return pool.events.isFull;

@@ -204,8 +204,12 @@ export class MemoryPool implements LaneOwner {
   }
 
   /** Watches may take a little more than connections, so that a crowd of those does not lock out the open ones. */
+  get watchLimitBytes(): number {
+    return this.standing.limitBytes + this.#tlsOverdraftBytes + this.floorBytes;
+  }
+
   get admitsWatch(): boolean {
-    return this.standing.usedBytes < this.standing.limitBytes + this.#tlsOverdraftBytes + this.floorBytes;
+    return this.standing.usedBytes < this.watchLimitBytes;
   }
 
   /** Whether a connection that holds `bytes` for its other calls may begin one more. */

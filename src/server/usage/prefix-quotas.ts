@@ -16,16 +16,20 @@ import { WorkJob } from '#core/ports/job.ts';
 import type { LogFields } from '#core/ports/logger.ts';
 import { EXEMPT_KEYS_MAX, ExemptKeys } from '#core/usage/exempt-keys.ts';
 import { closedTenants, exhaustedQuota, type Quota } from '#core/usage/quota.ts';
-import type { Excess } from '#core/usage/excess.ts';
+import { excessText, type Excess } from '#core/usage/excess.ts';
 import { TENANT_NAME_BYTES_MAX, Tenants } from '#core/usage/tenants.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
-import { ShortageGuard } from './shortage-guard.ts';
+import { Semaphore } from '../semaphore.ts';
+import { LARGE_BYTES, ShortageGuard } from './shortage-guard.ts';
 import type { UsageMonitor } from './usage-monitor.ts';
 
 const LOG_INTERVAL_MS = 60_000;
 
-export type PrefixQuotasDeps = Pick<Server, 'authenticator' | 'clock' | 'core' | 'jobs' | 'logger' | 'store'>;
+export type PrefixQuotasDeps = Pick<
+  Server,
+  'authenticator' | 'clock' | 'cluster' | 'core' | 'jobs' | 'logger' | 'store'
+>;
 export type PuttingProposal = Proposal<'put'> | Proposal<'txn'>;
 
 export class PrefixQuotas {
@@ -38,6 +42,8 @@ export class PrefixQuotas {
   readonly #shortage: ShortageGuard;
   readonly #exemptCreates: Queues = new Map();
   readonly #suspectWrites: Queues = new Map();
+  /** Taken by the head of each prefix's queue, so that the prefixes take turns. */
+  readonly #largeSuspectWrite = new Semaphore(1);
   /** By message. */
   readonly #loggedMs = new Map<string, number>();
 
@@ -95,12 +101,17 @@ export class PrefixQuotas {
     const prefix = this.#shortage.suspect(puts, costBytes);
     if (prefix === undefined) return this.#shortage.track(costBytes, propose);
     const deadlineMs = core.requestDeadlineMs();
-    return oneAtATime(this.#suspectWrites, prefix, () => {
+    const write = (): Promise<T> => {
       if (caller.cancelled || clock.monotonicMs() >= deadlineMs) throw etcdError('Timeout');
       const excess = this.#shortage.judge(puts, costBytes);
       if (excess !== undefined) throw this.#shortageRejection(excess, costBytes);
       return this.#shortage.track(costBytes, propose);
-    });
+    };
+    return oneAtATime(
+      this.#suspectWrites,
+      prefix,
+      costBytes < LARGE_BYTES ? write : () => this.#largeSuspectWrite.run(write),
+    );
   }
 
   /** What the put would exceed by creating its key: a quota, or the number of tenants. */
@@ -138,18 +149,16 @@ export class PrefixQuotas {
     );
   }
 
-  #shortageRejection({ prefix, bytes }: Excess, costBytes: number): EtcdError {
-    this.#usage.rejectedBytes = costBytes;
+  #shortageRejection(excess: Excess, costBytes: number): EtcdError {
+    const { prefix, bytes } = excess;
+    this.#usage.rejectedBytes = this.#shortage.neededBytes(costBytes);
     this.shortageRejections++;
-    this.#warn('a prefix has nearly filled the store; rejecting its puts until a compaction', {
+    this.#warn('a prefix has nearly filled the store; rejecting its puts', {
       prefix: keyText(prefix),
       'excess-bytes': bytes,
       'free-bytes': this.#deps.core.space().freeBytes,
     });
-    return exceeded(
-      `the store is nearly full, and ${keyText(prefix)} holds ${bytes} bytes of history and of values beyond its quota; ` +
-        'deletes still pass, and puts resume after a compaction',
-    );
+    return exceeded(`the store is nearly full, so ${excessText(excess)}`);
   }
 
   #warn(message: string, fields: LogFields): void {

@@ -1,7 +1,6 @@
 /** Keeps the usage ledger of a running member: runs its scans in the background, times its rates and serves reports. */
 import { EMPTY, prefixEnd, startsWithBytes } from '#core/base/bytes.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
-import { humanSize } from '#core/base/human-size.ts';
 import { keyOfText, keyText } from '#core/base/key-text.ts';
 import type { KeyVersion } from '#core/mvcc/key-index.ts';
 import type { StoreObserver } from '#core/mvcc/observer.ts';
@@ -18,7 +17,7 @@ import {
   type Quota,
   type QuotaSettings,
 } from '#core/usage/quota.ts';
-import { shortageCauses } from '#core/usage/excess.ts';
+import { excessText, shortageCauses } from '#core/usage/excess.ts';
 import type { QuotaUsage, TenantCount, UsageQuery, UsageReport } from '#core/ports/usage-report.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
@@ -44,7 +43,7 @@ export type UsageMonitorDeps = Pick<
 
 export class UsageMonitor implements StoreObserver {
   readonly quotas: QuotaSettings;
-  /** The cost of the last request that a shortage rejected. Such a rejection keeps the store just outside the shortage. */
+  /** The space that the last request rejected in a shortage needed. Such a rejection keeps the store just outside the shortage. */
   rejectedBytes = 0;
   readonly #deps: UsageMonitorDeps;
   readonly #grouping: Grouping;
@@ -157,11 +156,7 @@ export class UsageMonitor implements StoreObserver {
   #shortages(scope: Uint8Array): string[] {
     return shortageCauses(this.quotas, this.#ledger, this.#deps.core.space(), this.rejectedBytes)
       .filter(({ prefix }) => startsWithBytes(prefix, scope))
-      .map(
-        ({ prefix, bytes }) =>
-          `the store is nearly full, so ${keyText(prefix)} rejects puts until a compaction: it holds ` +
-          `${humanSize(bytes)} of history and of values beyond its quota`,
-      );
+      .map((excess) => `the store is nearly full, so ${excessText(excess)}`);
   }
 
   #undeclared({ roots }: Grouping): string[] {

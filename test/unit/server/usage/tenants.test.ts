@@ -50,7 +50,8 @@ class Rig {
     const authenticator = { ...NO_USERS, permit: () => {}, checkFresh: () => {} };
     const logger = { ...silentLogger, warn: this.warn };
     const jobs = new JobRunner(clock);
-    this.server = { clock, store, core, node, authenticator, jobs, logger, limits: {} } as unknown as Server;
+    const cluster = { members: () => [1] };
+    this.server = { cluster, clock, store, core, node, authenticator, jobs, logger, limits: {} } as unknown as Server;
     const values = { get: (name: string) => flags[name] ?? (name === 'resource-type-quota' ? '' : []) };
     this.monitor = new UsageMonitor(this.server, readQuotaSettings(values as unknown as OptionValues, STORE_BYTES));
     this.quotas = new PrefixQuotas(this.server, this.monitor);
@@ -210,6 +211,28 @@ describe('a shortage', () => {
     expect(rig.quotas.shortageRejections).toBe(0);
     await burst(200);
     expect(rig.usedBytes / STORE_BYTES).toBeCloseTo(0.9, 1);
+  });
+
+  test('bounds the large writes in flight even in an empty store, because they may apply late', async () => {
+    const rig = await Rig.start();
+    const put = (key: string) =>
+      decodePutRequest(encodePutRequest({ key: keyOfText(key), value: new Uint8Array(20_000) }));
+    const propose = vi.fn<() => Promise<void>>(() => new Promise(() => {}));
+    for (const key of ['/t/a/1', '/t/a/2', '/t/b/1', '/t/b/2']) {
+      rig.write(key, 1);
+      void rig.quotas.admit(CALLER, { kind: 'put', request: put(key) } as Proposal<'put'>, propose);
+    }
+    await rig.put('/t/c/small', 1000);
+    expect(propose).toHaveBeenCalledTimes(1);
+  });
+
+  test('that live values cause names its remedy, and each compaction refills the reserves', async () => {
+    const rig = await Rig.start({ 'tenant-quota': ['/t/=100keys'] });
+    rig.write('/t/a/large', 0.91 * STORE_BYTES);
+    await expect(rig.put('/t/a/k', 1)).rejects.toThrow('rejects puts: it holds 910 kB of live values');
+    const renewals = await rig.flood('/t/a/leases/kube-system/scheduler', 500);
+    rig.compact();
+    expect(await rig.flood('/t/a/leases/kube-system/scheduler', 500)).toBeGreaterThan(renewals / 2);
   });
 
   test('leaves separate, bounded reserves for Leases and for deletions', async () => {
