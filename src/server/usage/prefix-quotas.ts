@@ -44,6 +44,8 @@ export class PrefixQuotas {
   readonly #suspectWrites: Queues = new Map();
   /** Taken by the head of each prefix's queue, so that the prefixes take turns. */
   readonly #largeSuspectWrite = new Semaphore(1);
+  /** A timeout after the last suspect write that applied. Waiting requests time out only if none does. */
+  #stalledMs = -Infinity;
   /** By message. */
   readonly #loggedMs = new Map<string, number>();
 
@@ -94,24 +96,27 @@ export class PrefixQuotas {
     });
   }
 
-  /** A prefix that may cause a shortage writes one request at a time, so that no verdict rests on an estimate. */
-  #unlessShortage<T>(caller: Caller, puts: readonly PutRequest[], propose: () => Promise<T>): Promise<T> {
+  /** While a prefix is suspect, it writes one request at a time, so that no verdict rests on an estimate. */
+  async #unlessShortage<T>(caller: Caller, puts: readonly PutRequest[], propose: () => Promise<T>): Promise<T> {
     const { clock, core } = this.#deps;
     const costBytes = this.#shortage.costOf(puts);
     const prefix = this.#shortage.suspect(puts, costBytes);
     if (prefix === undefined) return this.#shortage.track(costBytes, propose);
     const deadlineMs = core.requestDeadlineMs();
-    const write = (): Promise<T> => {
-      if (caller.cancelled || clock.monotonicMs() >= deadlineMs) throw etcdError('Timeout');
-      const excess = this.#shortage.judge(puts, costBytes);
+    const begin = async (): Promise<{ outcome: Promise<T> }> => {
+      if (caller.cancelled || clock.monotonicMs() >= Math.max(deadlineMs, this.#stalledMs)) throw etcdError('Timeout');
+      const isSuspect = this.#shortage.suspect(puts, costBytes) !== undefined;
+      const excess = isSuspect ? this.#shortage.judge(puts, costBytes) : undefined;
       if (excess !== undefined) throw this.#shortageRejection(excess, costBytes);
-      return this.#shortage.track(costBytes, propose);
+      const outcome = this.#shortage.track(costBytes, propose);
+      if (isSuspect) {
+        await outcome;
+        this.#stalledMs = core.requestDeadlineMs();
+      }
+      return { outcome };
     };
-    return oneAtATime(
-      this.#suspectWrites,
-      prefix,
-      costBytes < LARGE_BYTES ? write : () => this.#largeSuspectWrite.run(write),
-    );
+    const task = costBytes < LARGE_BYTES ? begin : () => this.#largeSuspectWrite.run(begin);
+    return (await oneAtATime(this.#suspectWrites, prefix, task)).outcome;
   }
 
   /** What the put would exceed by creating its key: a quota, or the number of tenants. */

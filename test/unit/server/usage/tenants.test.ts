@@ -226,6 +226,16 @@ describe('a shortage', () => {
     expect(propose).toHaveBeenCalledTimes(1);
   });
 
+  test('that a burst only suggests does not make the rest of the burst write one at a time', async () => {
+    const rig = await Rig.start();
+    Object.assign(rig.server.core, { space: () => ({ freeBytes: 1e7, totalBytes: 1e7 }) });
+    rig.write('/t/a/k', 1);
+    const burst = Promise.all(Array.from({ length: 40 }, () => rig.put('/t/a/k', 20_000)));
+    for (let roundTrips = 0; roundTrips < 12; roundTrips++) await setImmediate();
+    expect(rig.store.currentRev).toBe(42);
+    await burst;
+  });
+
   test('that live values cause names its remedy, and each compaction refills the reserves', async () => {
     const rig = await Rig.start({ 'tenant-quota': ['/t/=100keys'] });
     rig.write('/t/a/large', 0.91 * STORE_BYTES);
