@@ -9,7 +9,7 @@ import { silentLogger } from '#core/ports/logger.ts';
 import { EXEMPT_KEYS_MAX } from '#core/usage/exempt-keys.ts';
 import type { Caller } from '#server/callers/caller.ts';
 import { JobRunner } from '#server/job-runner.ts';
-import { PrefixQuotas, type PuttingProposal } from '#server/usage/prefix-quotas.ts';
+import { PrefixQuotas, type PrefixQuotasDeps, type PuttingProposal } from '#server/usage/prefix-quotas.ts';
 import { UsageMonitor, type UsageMonitorDeps } from '#server/usage/usage-monitor.ts';
 import { ManualTimers } from '../../../support/manual-clock.ts';
 import { MemoryBackend } from '../../../support/memory-backend.ts';
@@ -36,7 +36,8 @@ beforeEach(async () => {
   core = { linearizable: () => {}, space: () => ({ freeBytes: Infinity, totalBytes: Infinity }) };
   authenticator = { ...NO_USERS, permit: () => {} };
   const jobs = new JobRunner(clock);
-  const deps = { clock, store, core, authenticator, jobs, logger: silentLogger } as unknown as UsageMonitorDeps;
+  const deps = { clock, store, core, authenticator, jobs, logger: silentLogger } as unknown as UsageMonitorDeps &
+    PrefixQuotasDeps;
   const monitor = new UsageMonitor(deps, SETTINGS);
   write('/full/old');
   for (monitor.start(); monitor.ledger.isScanning; clock.advance(10)) await setImmediate();
