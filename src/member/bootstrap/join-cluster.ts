@@ -194,9 +194,11 @@ async function matchMembers(
   name: string,
 ): Promise<Member> {
   if (initial.length !== members.length) {
+    // The peers may wait for this member before they serve clients, so the operator cannot ask them for the list.
+    const listed = members.flatMap((member) => member.peerURLs.map((url) => `${member.name || 'UNSTARTED'}=${url}`));
     throw new Error(
       `error validating peerURLs: member count is unequal: --initial-cluster has ${initial.length}, ` +
-        `the cluster ${members.length}`,
+        `the cluster ${members.length} (${listed.join(',')})`,
     );
   }
   const pairs = new Map<Member, InitialMember>();

@@ -214,10 +214,11 @@ export class SimWorld implements NodeHost {
     this.leases.processDied(this.nowMs);
   }
 
-  /** The operator follows the runbook, and asks the member that has applied the most. */
+  /** The operator asks the member that has applied the most. If none serves, the refusal of the join has its list. */
   reportedMembers(): readonly Member[] {
-    const members = this.nodes.flatMap(({ serving }) => serving?.member ?? []);
-    const [newest] = members
+    const served = this.nodes.flatMap(({ serving }) => serving?.member ?? []);
+    const running = this.nodes.flatMap(({ process }) => (process?.alive === true ? (process.member ?? []) : []));
+    const [newest] = (served.length > 0 ? served : running)
       // A removed member may not have exited yet.
       .filter(({ state }) => state.cluster.member(state.memberId) !== undefined)
       .sort((a, b) => b.server.applyLoop.appliedIndex - a.server.applyLoop.appliedIndex);

@@ -212,8 +212,8 @@ describe('joining a cluster', () => {
   test('is refused if --initial-cluster differs from the cluster, and creates no WAL', async () => {
     const fewer = respondingWith(() => Promise.resolve({ clusterId: 77n, members: [member(5n, ''), member(2n, 'b')] }));
     const directory = new DataDirectory();
-    expect(await failure(directory.open(JOINING, fewer))).toContain(
-      'member count is unequal: --initial-cluster has 3, the cluster 2',
+    expect(await failure(directory.open(JOINING, fewer))).toMatch(
+      /member count is unequal: --initial-cluster has 3, the cluster 2 \(UNSTARTED=http:\S+,b=http:\S+\)/,
     );
     expect(directory.files.list(WAL_DIR)).toEqual([]);
     const moved = respondingWith(() =>
