@@ -289,9 +289,9 @@ async function expectStalled(expect: ExpectStatic, member: ClusterMember, writes
   expect((await client.status()).errors).toContain(STALLED.message);
   expect(server.logTail(Infinity)).toContain('disk stalled');
   // usage.long.test.ts checks the rules for prefixes. The backup's metrics exist only with --backup-to.
-  const expressions = [
-    ...readFileSync(RULES, 'utf8').matchAll(/expr: (?!\||quorate_prefix|.*quorate_backup)(.+)/g),
-  ].map(([, text]) => text ?? '');
+  const expressions = [...readFileSync(RULES, 'utf8').matchAll(/expr: (?!\||.*quorate_(?:prefix|backup))(.+)/g)].map(
+    ([, text]) => text ?? '',
+  );
   const metrics = expressions.flatMap((text) => promqlUse(text).selectors.map(({ metric }) => metric));
   expect(metrics).toContain('quorate_disk_stalled');
   expect([...(await scrape(server.endpoint)).keys()]).toEqual(expect.arrayContaining(metrics));
