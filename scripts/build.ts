@@ -103,7 +103,7 @@ const launcher = await bundled({
 writeFileSync(outfile, launcher.text, { mode: 0o755 });
 copyFileLocks();
 const library = await bundled({
-  entryPoints: [source('package.ts')],
+  entryPoints: [source('entry/package.ts')],
   format: 'cjs',
   define: {
     PROGRAM_FILE: JSON.stringify(program),
@@ -113,7 +113,7 @@ const library = await bundled({
   banner: { js: "const quorateUrl = require('node:url').pathToFileURL(__filename).href;" },
 });
 writeFileSync(join(outdir, `${name}.library.cjs`), library.text);
-copyFileSync(source('public-api.ts'), join(outdir, `${name}.library.d.cts`));
+copyFileSync(source('entry/public-api.ts'), join(outdir, `${name}.library.d.cts`));
 writeFileSync(join(outdir, `${name}.licences.txt`), licencesOf(root, packageDirs(inputs)));
 writeSbom(join(outdir, `${name}.cdx.json`), packageComponents(packageDirs(inputs)));
 writeFileSync(join(outdir, `${name}.bin`), launcherScript('node', `$dir/${basename(outfile)}`), { mode: 0o755 });

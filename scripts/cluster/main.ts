@@ -182,7 +182,7 @@ function introduction(members: readonly Member[], { hasDashboard }: ServerFlags)
 
 function command(): string[] {
   const words = commandWords(process.env['QUORATE_COMMAND']);
-  return words.length > 0 ? words : [process.execPath, join(ROOT, 'src/main.ts')];
+  return words.length > 0 ? words : [process.execPath, join(ROOT, 'src/entry/main.ts')];
 }
 
 async function portsAreFree(places: readonly MemberPlace[]): Promise<void> {

@@ -9,9 +9,9 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
-import { runServer, type RunningServer } from '../embed.ts';
+import { runServer, type RunningServer } from '#member/run-server.ts';
 import { createLogger } from '#adapters/observability/logger.ts';
-import type * as api from '../public-api.ts';
+import type * as api from './public-api.ts';
 import { checkOptionNames } from './option-names.ts';
 import { storedPeerUrls } from './stored-peer-urls.ts';
 

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Script } from 'node:vm';
 import { REAL_TIMERS } from '#adapters/platform/real-timers.ts';
-import type { startServer } from '../public-api.ts';
+import type { startServer } from './public-api.ts';
 
 export interface Program {
   /**

@@ -1,7 +1,7 @@
 /** Checks the names in startServer()'s options. An ignored `datadir` would give a store that stop() deletes. */
 import { nearestName } from '#adapters/config/nearest-name.ts';
 import { optionNames } from '#adapters/config/options.ts';
-import type { ServerOptions } from '../public-api.ts';
+import type { ServerOptions } from './public-api.ts';
 
 const OPTIONS = Object.keys({
   members: true,

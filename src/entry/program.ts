@@ -13,7 +13,7 @@ declare const PART_FILES: Readonly<Record<string, string>>;
 
 quorateProgram.command = async () => {
   openInstalledFiles();
-  const { isServing } = await import('../main.ts');
+  const { isServing } = await import('./main.ts');
   return isServing();
 };
 quorateProgram.startServer = async (options) => {

@@ -17,7 +17,7 @@ const ROOT = join(import.meta.dirname, '../..');
 const SLICED_QUORATE = [
   join(ROOT, 'node_modules/.bin/node'),
   `--import=${join(ROOT, 'test/support/sliced-writes.ts')}`,
-  join(ROOT, 'src/main.ts'),
+  join(ROOT, 'src/entry/main.ts'),
 ];
 
 /** Fails with a shrunk case at the first difference. Otherwise resolves to the number of compared operations. */

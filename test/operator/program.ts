@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { mutated, type SourceMutation } from '../sim/source-mutations.ts';
 
 const REPO = join(import.meta.dirname, '../..');
-const ENTRY = "const { isServing } = await import('../main.ts');";
+const ENTRY = "const { isServing } = await import('./main.ts');";
 const SHELL: SourceMutation = {
   name: 'shell',
   edits: [

@@ -17,7 +17,8 @@ export const KEEP_ALARMS = '--auto-disarm=false';
  */
 export function quorateCommand(): Command {
   const own = commandWords(process.env['QUORATE_COMMAND']);
-  const [file, ...args] = own.length > 0 ? own : [join(REPO, 'node_modules/.bin/node'), join(REPO, 'src/main.ts')];
+  const [file, ...args] =
+    own.length > 0 ? own : [join(REPO, 'node_modules/.bin/node'), join(REPO, 'src/entry/main.ts')];
   return { kind: 'quorate', file: file ?? '', args };
 }
 

@@ -3,9 +3,7 @@ import { dirname, join, relative } from 'node:path';
 import { describe, expect, test } from 'vitest';
 
 /** A file imports only from its own top folder or from one further left. */
-const TOP_FOLDERS = ['core', 'server', 'adapters', 'member', 'tools'];
-/** These folders only re-export files under the paths that released programs import. */
-const RELEASED_PATHS = ['config', 'observability'];
+const TOP_FOLDERS = ['core', 'server', 'adapters', 'member', 'tools', 'entry'];
 /** A file imports only from its own folder or from a lower level. */
 const LEVELS: Record<string, number> = {
   'core/base': 0,
@@ -43,11 +41,11 @@ const LEVELS: Record<string, number> = {
   'member/wiring': 11,
   'member/offline': 12,
   'member/frontend': 12,
+  'member/run-server.ts': 13,
   'tools/cluster': 13,
   'tools/cli': 14,
+  entry: 15,
 };
-/** The entry points: the files at the top of src, and those in src/entry that load them. */
-const TOP_LEVEL = 15;
 const PURE_LEVEL_MAX = 4;
 /** Runs in a browser: it shares with the server only the formats of what they exchange. */
 const BROWSER = 'ui';
@@ -78,19 +76,16 @@ interface Import {
 
 function folderOf(path: string): string {
   const [first = '', second] = path.split('/');
-  if (second === undefined || first === 'entry' || RELEASED_PATHS.includes(first)) return '';
-  return first === 'server' || first === BROWSER ? first : `${first}/${second}`;
+  return first === 'server' || first === 'entry' || first === BROWSER ? first : `${first}/${second}`;
 }
 
-/** The position in TOP_FOLDERS; entry points come after all of them. */
 function topOf(path: string): number {
-  const index = TOP_FOLDERS.indexOf(path.split('/')[0] ?? '');
-  return index === -1 ? TOP_FOLDERS.length : index;
+  return TOP_FOLDERS.indexOf(path.split('/')[0] ?? '');
 }
 
 function levelOf(path: string): number {
   const folder = folderOf(path);
-  const level = folder === '' ? TOP_LEVEL : LEVELS[folder];
+  const level = LEVELS[folder];
   if (level === undefined) throw new Error(`src/${path}: folder src/${folder} has no level`);
   return level;
 }
@@ -143,11 +138,9 @@ function violation(found: Import): string | undefined {
   if (resolved.startsWith('..')) return `src/${file} imports ${target}: outside of src`;
   if (NATIVE_LMDB.has(resolved) && !file.startsWith('adapters/storage/lmdb/'))
     return `src/${file} imports src/${resolved}: only src/adapters/storage/lmdb may`;
-  if (RELEASED_PATHS.includes(dirname(resolved)))
-    return `src/${file} imports src/${resolved}: use the file in src/adapters`;
   if (folderOf(resolved) === folderOf(file)) return undefined;
-  if (resolved.startsWith('tools/') && !file.startsWith('tools/') && file !== 'main.ts')
-    return `src/${file} imports src/${resolved}: only src/main.ts may`;
+  if (resolved.startsWith('tools/') && !file.startsWith('tools/') && file !== 'entry/main.ts')
+    return `src/${file} imports src/${resolved}: only src/entry/main.ts may`;
   if (folderOf(resolved) === BROWSER) {
     if (resolved === EXCHANGED && level > PURE_LEVEL_MAX) return undefined;
     return `src/${file} imports src/${resolved}: only src/${EXCHANGED} is for the server`;
@@ -195,8 +188,12 @@ describe('layers', () => {
     expect(violation({ file: 'member/wiring/x.ts', target: '#adapters/storage/lmdb/native/native.ts' })).toContain(
       'only src/adapters/storage/lmdb',
     );
-    expect(violation({ file: 'embed.ts', target: '#tools/cli/health.ts' })).toContain('only src/main.ts');
-    expect(violation({ file: 'member/frontend/x.ts', target: '#tools/doctor/facts.ts' })).toContain('only src/main.ts');
+    expect(violation({ file: 'entry/embedded-server.ts', target: '#tools/cli/health.ts' })).toContain(
+      'only src/entry/main.ts',
+    );
+    expect(violation({ file: 'member/frontend/x.ts', target: '#tools/doctor/facts.ts' })).toContain(
+      'only src/entry/main.ts',
+    );
     expect(violation({ file: 'adapters/workers/x.ts', target: '#member/migrate/x.ts' })).toContain(
       'not from a lower level',
     );

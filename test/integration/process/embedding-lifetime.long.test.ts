@@ -21,7 +21,7 @@ import type { Worker } from 'node:worker_threads';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
 import { createLogger } from '#adapters/observability/logger.ts';
-import { runServer, type RunningServer, type StartParts } from '../../../src/embed.ts';
+import { runServer, type RunningServer, type StartParts } from '#member/run-server.ts';
 import { startServer } from '../../../src/entry/embedded-server.ts';
 import { databasePath, flipBit } from '../../support/file-damage.ts';
 import { freePort } from '../../support/free-port.ts';

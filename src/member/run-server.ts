@@ -3,38 +3,38 @@ import { randomBytes } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { ETCD_COMPAT_VERSION } from '#adapters/config/version.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
-import { openBackup, type OpenedBackup } from '#member/wiring/backup.ts';
-import type { BootstrapRecord } from '#member/wiring/bootstrap-record.ts';
+import { openBackup, type OpenedBackup } from './wiring/backup.ts';
+import type { BootstrapRecord } from './wiring/bootstrap-record.ts';
 import { planMemory, type MemoryPlan } from '#server/memory-plan.ts';
 import { Scope } from '#server/scope.ts';
 import { endsWithin } from '#server/sleep.ts';
-import { findInitialCluster } from '#member/bootstrap/initial-members.ts';
-import { clientLimits } from '#member/frontend/client-limits.ts';
-import { FrontEnd } from '#member/frontend/front-end.ts';
-import { importHere, importInThread } from '#member/migrate/import-database.ts';
+import { findInitialCluster } from './bootstrap/initial-members.ts';
+import { clientLimits } from './frontend/client-limits.ts';
+import { FrontEnd } from './frontend/front-end.ts';
+import { importHere, importInThread } from './migrate/import-database.ts';
 import { copyInThread } from '#adapters/workers/copy-thread.ts';
 import { openReaderThreads } from '#adapters/workers/reader-threads.ts';
 import { openStorageThread } from '#adapters/workers/storage-thread.ts';
 import { threadVerifier, verifyFileInThread } from '#adapters/workers/verify-thread.ts';
-import type { BackupSource } from '#member/bootstrap/repair/repair.ts';
-import { collectIntegrityMetrics } from '#member/wiring/metrics/integrity-metrics.ts';
-import { Listeners } from '#member/frontend/listeners.ts';
-import { LocalMember } from '#member/wiring/local-member.ts';
-import type { DataSources, Platform, RepairOptions } from '#member/bootstrap/member-state.ts';
-import { collectMemoryMetrics, logMemoryPlan } from '#member/wiring/metrics/memory-metrics.ts';
-import { collectServerMetrics } from '#member/wiring/metrics/metrics.ts';
-import { collectWaitMetrics } from '#member/wiring/metrics/wait-metrics.ts';
-import { Monitoring } from '#member/frontend/monitoring.ts';
-import { MemoryMonitor } from '#member/wiring/memory-monitor.ts';
-import { FailureReports } from '#member/wiring/failure-reports.ts';
-import { httpPeerNetwork, type PeerNetworkDeps } from '#member/wiring/peer-network.ts';
-import { startSelfChecks } from '#member/wiring/self-checks.ts';
-import type { ConfigFile } from '#member/wiring/start-check.ts';
-import { completeRestore } from '#member/restore/restored-start.ts';
-import { logSettings } from '#member/wiring/metrics/settings-log.ts';
-import { secureEndpoints } from '#member/frontend/secure-endpoints.ts';
-import type { StaleDataCheck } from '#member/wiring/stale-data-check.ts';
-import { transportClass, type TransportName } from '#member/frontend/transport-class.ts';
+import type { BackupSource } from './bootstrap/repair/repair.ts';
+import { collectIntegrityMetrics } from './wiring/metrics/integrity-metrics.ts';
+import { Listeners } from './frontend/listeners.ts';
+import { LocalMember } from './wiring/local-member.ts';
+import type { DataSources, Platform, RepairOptions } from './bootstrap/member-state.ts';
+import { collectMemoryMetrics, logMemoryPlan } from './wiring/metrics/memory-metrics.ts';
+import { collectServerMetrics } from './wiring/metrics/metrics.ts';
+import { collectWaitMetrics } from './wiring/metrics/wait-metrics.ts';
+import { Monitoring } from './frontend/monitoring.ts';
+import { MemoryMonitor } from './wiring/memory-monitor.ts';
+import { FailureReports } from './wiring/failure-reports.ts';
+import { httpPeerNetwork, type PeerNetworkDeps } from './wiring/peer-network.ts';
+import { startSelfChecks } from './wiring/self-checks.ts';
+import type { ConfigFile } from './wiring/start-check.ts';
+import { completeRestore } from './restore/restored-start.ts';
+import { logSettings } from './wiring/metrics/settings-log.ts';
+import { secureEndpoints } from './frontend/secure-endpoints.ts';
+import type { StaleDataCheck } from './wiring/stale-data-check.ts';
+import { transportClass, type TransportName } from './frontend/transport-class.ts';
 import type { CallTracer } from '#adapters/observability/call-tracer.ts';
 import { createEtcdMetrics, type EtcdMetrics } from '#adapters/observability/etcd-metrics.ts';
 import type { RootLogger } from '#adapters/observability/logger.ts';
@@ -50,9 +50,9 @@ import type { DirectoryAccess } from '#core/ports/directory-access.ts';
 import { TimeBudget } from '#core/ports/time-budget.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { warmIndex } from '#adapters/storage/database/warm-index.ts';
-import { takeOuterLock } from '#member/bootstrap/directory/outer-lock.ts';
+import { takeOuterLock } from './bootstrap/directory/outer-lock.ts';
 
-export type { TransportName } from '#member/frontend/transport-class.ts';
+export type { TransportName } from './frontend/transport-class.ts';
 
 /** How long running calls may take to finish when the server stops. The process must exit within 1.5 s. */
 const STOP_GRACE_MS = 800;
@@ -80,8 +80,6 @@ export interface StartParts {
   readonly onDamage?: (() => void) | undefined;
   /** For a caller that may end the process without stop(): see RunMark.stopRequested(). */
   readonly onRunMark?: RepairOptions['onRunMark'];
-  /** @deprecated Accepted and never called: a member installs a snapshot from the leader without a restart. */
-  readonly onSnapshotStored?: (() => void) | undefined;
   /** Called once this member was removed from the cluster and its peers know it. The server can then be stopped. */
   readonly onRemoved?: (() => void) | undefined;
   /**
@@ -113,9 +111,6 @@ export async function runServer(config: ServerConfig, deps: StartParts): Promise
     signal?.removeEventListener('abort', cancel);
   }
 }
-
-/** The released name of runServer. The package's `startServer` is the one in public-api.ts. */
-export { runServer as startServer };
 
 /** What the member and its front end share. */
 interface Environment extends PeerNetworkDeps {
@@ -290,7 +285,7 @@ async function staleDataCheck(
   { logger, onFatal }: Pick<StartParts, 'logger' | 'onFatal'>,
 ): Promise<StaleDataCheck | undefined> {
   if (config.backup === undefined && config.restoreFrom === undefined) return undefined;
-  const loaded = await import('#member/wiring/stale-data-check.ts');
+  const loaded = await import('./wiring/stale-data-check.ts');
   return new loaded.StaleDataCheck({ config, files, logger: logger.child('backup'), onFatal });
 }
 
@@ -301,7 +296,7 @@ async function bootstrapRecord(
   signal: AbortSignal,
 ): Promise<BootstrapRecord | undefined> {
   if (config.bootstrapConfigMap === undefined) return undefined;
-  const loaded = await import('#member/wiring/bootstrap-record.ts');
+  const loaded = await import('./wiring/bootstrap-record.ts');
   return loaded.BootstrapRecord.open(config, config.bootstrapConfigMap, logger.child('bootstrap'), signal);
 }
 
@@ -309,7 +304,7 @@ async function bootstrapRecord(
 async function restorer(config: ServerConfig, logger: RootLogger): Promise<DataSources['restorer']> {
   const { restoreFrom } = config;
   if (restoreFrom === undefined) return undefined;
-  const { removeInterrupted, restoreAtStart } = await import('#member/restore/restore-at-start.ts');
+  const { removeInterrupted, restoreAtStart } = await import('./restore/restore-at-start.ts');
   return {
     cleanUp: () => removeInterrupted(config),
     restore: async (leaveMember, signal) =>
@@ -321,20 +316,20 @@ async function restorer(config: ServerConfig, logger: RootLogger): Promise<DataS
 function checkBackup({ backup, dataDir }: ServerConfig, logger: RootLogger): DataSources['checkBackup'] {
   if (backup === undefined) return undefined;
   return async (cluster, signal) => {
-    const { checkBackupUnused } = await import('#member/restore/bootstrap-guard.ts');
+    const { checkBackupUnused } = await import('./restore/bootstrap-guard.ts');
     await checkBackupUnused({ dataDir, url: backup.to, logger: logger.child('bootstrap') }, cluster, signal);
   };
 }
 
 async function directoryAccess(): Promise<DirectoryAccess> {
-  return (await import('#member/offline/offline-member.ts')).directoryAccess;
+  return (await import('./offline/offline-member.ts')).directoryAccess;
 }
 
 /** Loads the restore code only for a repair. */
 function backupSource({ backup, dataDir }: ServerConfig): BackupSource | undefined {
   if (backup === undefined) return undefined;
   return async (range, use, signal) =>
-    (await import('#member/restore/state-from-backup.ts')).stateFromBackup(
+    (await import('./restore/state-from-backup.ts')).stateFromBackup(
       backup,
       dataDir,
       await directoryAccess(),

@@ -2,7 +2,7 @@
  * The entry point of `import 'quorate'` and `require('quorate')`. The server's code is loaded by the first
  * startServer() call.
  */
-import { type LoadedProgram, loadProgram } from './entry/load-program.ts';
+import { type LoadedProgram, loadProgram } from './load-program.ts';
 import type * as api from './public-api.ts';
 
 /** Set by scripts/build.ts. */

@@ -14,7 +14,7 @@ import { type CommandLine, parseCommandLine } from '#adapters/config/command-lin
 import { withoutProgram } from '#adapters/config/commands.ts';
 import type { ConfigWarning } from '#adapters/config/config-warning.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
-import { type RunningServer, runServer, type TransportName } from './embed.ts';
+import { type RunningServer, runServer, type TransportName } from '#member/run-server.ts';
 import { finishBackupMs } from '#member/wiring/backup.ts';
 import type { ConfigFile } from '#member/wiring/start-check.ts';
 import { createLogger, type RootLogger } from '#adapters/observability/logger.ts';
@@ -76,7 +76,7 @@ async function readCommand(): Promise<CommandLine> {
     parseCommandLine(args, env, (path) => readConfigFile(path, env), mayHaveWal);
   // Set by the Dockerfile.
   const target = process.env['QUORATE_IMAGE_TARGET'];
-  return target ? (await import('./entry/image/start.ts')).commandInImage(target, args, parse) : parse(process.env);
+  return target ? (await import('./image/start.ts')).commandInImage(target, args, parse) : parse(process.env);
 }
 
 function readConfigFile(path: string, env: NodeJS.ProcessEnv): Uint8Array {
