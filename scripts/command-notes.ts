@@ -33,7 +33,7 @@ they warn and use \`/var/tmp\` or else \`/dev/shm\`, which takes memory. \`snaps
 The copy is removed at the end, and on SIGINT, SIGTERM, SIGHUP and SIGQUIT. **After SIGKILL or a power loss, remove the \`quorate-*\` directory yourself**: it holds all values unencrypted, Secrets included.
 `;
 
-const USAGE = `[Emergencies](emergencies.md#the-store-fills-up) shows a report, and explains its columns.
+const USAGE = `[Emergencies](full-store.md#the-store-fills-up) shows a report, and explains its columns.
 
 - Under a Kubernetes prefix, keys are grouped by resource type and then by namespace. Other keys are grouped by their first two path segments.
 - \`usage\` detects prefixes other than the member's \`--kubernetes-prefix\` from a sample of the values. That costs a scan, so \`--watch\`, sorting by a rate and the dashboard do not.

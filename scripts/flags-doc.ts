@@ -40,7 +40,7 @@ client-transport-security:
 
 const PREFIX_QUOTAS = `### Rules of prefix quotas
 
-[Emergencies](emergencies.md#prefix-quotas) shows how to set one.
+[Emergencies](full-store.md#prefix-quotas) shows how to set one.
 
 - The units of \`--prefix-quota\` are \`keys\`, \`B\`, \`kB\` to \`TB\`, and \`KiB\` to \`TiB\`. Every limit that covers a key applies.
 - A txn is rejected only if the branch that it takes would create a key under a full prefix. The gRPC code is \`FailedPrecondition\`, which etcd's client does not retry. No alarm is raised.

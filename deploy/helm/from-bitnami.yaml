@@ -1,4 +1,4 @@
-# Takes over Bitnami's etcd chart with its defaults, as the dependency `etcd` of the release `shop` (docs/helm.md).
+# Takes over Bitnami's etcd chart with its defaults, as the dependency `etcd` of the release `shop` (docs/bitnami.md).
 # Compare each value with `kubectl get statefulset/shop-etcd -o yaml`. For a release without a parent, omit the key `etcd`.
 etcd:
   enabled: true

@@ -1,4 +1,4 @@
-# Converts each volume for etcd before Bitnami's image starts on it (docs/helm.md#swap-back). It changes nothing in an
+# Converts each volume for etcd before Bitnami's image starts on it (docs/bitnami.md#swap-back). It changes nothing in an
 # empty or converted volume. This list replaces any init containers of yours, so add them.
 etcd:
   initContainers:

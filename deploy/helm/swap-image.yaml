@@ -1,4 +1,4 @@
-# Runs quorate inside Bitnami's etcd chart, as the dependency `etcd`. Follow docs/helm.md#swap-the-image, which prepares
+# Runs quorate inside Bitnami's etcd chart, as the dependency `etcd`. Follow docs/bitnami.md#swap-the-image, which prepares
 # the release first. For a release without a parent, omit the key `etcd`.
 global:
   # Chart 12 otherwise refuses an image that is not Bitnami's.

@@ -161,8 +161,8 @@ describe.skipIf(
     const pods = await get('pods', '.metadata.uid');
 
     const cwd = join(CHART, '../../..');
-    const commands = /### Enlarging a Helm volume[^]*?```sh([^`]+)/.exec(
-      readFileSync(join(cwd, 'docs/operations.md'), 'utf8'),
+    const commands = /## Enlarging a volume[^]*?```sh([^`]+)/.exec(
+      readFileSync(join(cwd, 'docs/helm.md'), 'utf8'),
     )![1]!;
     const env = {
       ...process.env,

@@ -1,4 +1,4 @@
-/** The steps of docs/helm.md take over real etcd 3.5 from an imitation of Bitnami's chart, and give it back. */
+/** The steps of docs/bitnami.md take over real etcd 3.5 from an imitation of Bitnami's chart, and give it back. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { Namespace, SMALL, startChartCluster } from './support/chart-cluster.ts'
 import { apply, eventually, KIND, kubectl, REPO, run, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { KindCluster } from './support/kind-cluster.ts';
 
-const STEPS = readSteps('helm.md');
+const STEPS = readSteps('bitnami.md', 'helm.md');
 const CHARTS = join(import.meta.dirname, 'charts');
 const EXAMPLE = parse(readFileSync(join(REPO, 'deploy/helm/from-bitnami.yaml'), 'utf8')) as { etcd: object };
 const WITHOUT_DATA = /cannot join the cluster yet|names no other member/;

@@ -14,7 +14,7 @@ import { CONTROL_PLANE, KindCluster } from './support/kind-cluster.ts';
 import { SteadyWrites } from './support/steady-writes.ts';
 
 const CHART = 'deploy/helm/quorate';
-const STEPS = readSteps('helm.md');
+const STEPS = readSteps('helm.md', 'restore.md');
 const TLS_SECTION = readFileSync(join(REPO, 'docs/helm.md'), 'utf8').split('### TLS')[1]!;
 const RESTARTS = Number(process.env['RESTARTS'] ?? 10);
 const PODS = ['quorate-0', 'quorate-1', 'quorate-2'];
@@ -133,7 +133,7 @@ describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { 
     // A new pod that still reaches a terminating peer joins it, and then waits for a leader.
     for (const pod of PODS) await app.whenLogged(pod, /cannot join the cluster yet|since it started without data/);
     expect(await inApp('get', 'statefulset/quorate', '-o=jsonpath={.status.availableReplicas}')).toBe('0');
-    await follow('restore', '--timeout=10m');
+    await follow('helm-restore', '--timeout=10m');
     expect(await secure('get', 'last', '--print-value-only')).toBe('value');
   });
 
@@ -144,7 +144,7 @@ describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { 
     await inApp('delete', 'jobs,configmaps,pvc', '--selector=app.kubernetes.io/name=quorate');
     await follow('install', `--values ${folder.dir}/values.json ${FROM_OUTSIDE} --wait=false`);
     for (const pod of PODS) await app.whenLogged(pod, /holds an earlier cluster/);
-    await follow('restore', '--timeout=10m');
+    await follow('helm-restore', '--timeout=10m');
     const member = `--endpoints=${await app.endpointOf('quorate')}`;
     // The Service has a new address, which the certificate lacks.
     const flags = [member, `--cert=${tls.cert}`, `--key=${tls.key}`, '--insecure-skip-tls-verify'];
@@ -161,7 +161,7 @@ describe.skipIf(lacks(KIND, program('helm'), ETCD))('the Helm chart on Kind', { 
       values,
     );
     await inMoved('create', 'secret', 'generic', 'key', `--from-literal=backup.key=${'k'.repeat(32)}`);
-    const commands = STEPS.get('restore')!.trim().replaceAll('my-app', 'moved').split('\n');
+    const commands = STEPS.get('helm-restore')!.trim().replaceAll('my-app', 'moved').split('\n');
     commands[2] += ' --set backup.url=file:///backup/three,backup.keySecret=key';
     await run('bash', ['-euc', commands.join('\n')]);
     const address = await inMoved('get', 'service/quorate', '-o=jsonpath={.spec.clusterIP}');

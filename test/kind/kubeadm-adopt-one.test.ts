@@ -68,7 +68,7 @@ describe.skipIf(lacks(KIND, ETCD))('adopt and revert on one node', { timeout: ST
     const pids = async (): Promise<string[]> =>
       (await cp1.sh("pgrep -f '^kube-(api|controller|scheduler)'")).split('\n');
     const before = await pids();
-    await cp1.sh(`${step('stop-member')}
+    await cp1.sh(`${step('kubeadm-stop-member')}
       while ss -Hltn | grep -qE ':(2379|2380|2381) '; do sleep 1; done; rm -r /var/lib/etcd/member`);
     const revision = Number(/up to revision (\d+) from backup/.exec(await shown(cp1, 'quorate recover --apply'))?.[1]);
     expect(revision).toBeGreaterThan(0);

@@ -86,8 +86,8 @@ describe.skipIf(lacks(KIND, ETCD))('adopt and revert on three nodes', { timeout:
       machine.sh("pgrep -f '^kube-(api|controller|scheduler)' || true");
     const before = await Promise.all(machines.map(pids));
     for (const machine of [cp2, cp3])
-      await machine.sh(`${step('stop-member')}\n${AWAIT_EXIT}; rm -r /var/lib/etcd/member`);
-    const revision = Number(/up to revision (\d+)/.exec(await shown(cp1, step('recover')))?.[1]);
+      await machine.sh(`${step('kubeadm-stop-member')}\n${AWAIT_EXIT}; rm -r /var/lib/etcd/member`);
+    const revision = Number(/up to revision (\d+)/.exec(await shown(cp1, step('kubeadm-recover')))?.[1]);
     expect(revision).toBeGreaterThan(0);
     for (const [name, at] of writes.acknowledged) if (at > revision && at < 1e9) writes.acknowledged.delete(name);
     for (const machine of [cp2, cp3]) await shown(machine, 'quorate join');

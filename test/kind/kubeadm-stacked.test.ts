@@ -72,7 +72,7 @@ describe.skipIf(lacks(KIND, ETCD))('stacked kubeadm', { timeout: STEP_TIMEOUT_MS
         `docker cp cp1:/var/backups - | docker exec -i ${name} tar -x -C /var`,
       ]);
     }
-    for (const name of ['restore-stop', 'restore', 'restore-start']) {
+    for (const name of ['kubeadm-restore-stop', 'kubeadm-restore', 'kubeadm-restore-start']) {
       await Promise.all(machines.map((machine) => machine.sh(step(name))));
     }
     await expectHealthy(machines);

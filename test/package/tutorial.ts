@@ -1,4 +1,4 @@
-/** Follows docs/manual-setup.md and then the runbook's restore in a release archive, with nothing but that archive. */
+/** Follows docs/manual-setup.md and then the restore by hand in a release archive, with nothing but that archive. */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ export async function followTutorial(archive: string): Promise<void> {
   const read = (name: string): string =>
     execFileSync('tar', ['-xzOf', archive, '--wildcards', `*/docs/${name}`], { encoding: 'utf8' });
   const page = read('manual-setup.md');
-  const linked = new Map([...parseSteps(read('operations.md')), ...parseSteps(read('backup.md'))]);
+  const linked = parseSteps(['operations.md', 'backup.md', 'restore.md'].map(read).join('\n'));
   const linkedStep = (name: string): string => linked.get(name) ?? expect.fail(`the manual has no step ${name}`);
   const steps = parseSteps(page);
   const followed = new Set<string>();

@@ -25,9 +25,9 @@ export interface GuideMember {
   readonly kind: ServerKind;
 }
 
-/** The code blocks of a page that are marked as steps, by name. */
-export function readSteps(page: string): ReadonlyMap<string, string> {
-  return parseSteps(readFileSync(join(DOCS, page), 'utf8'));
+/** The code blocks of the pages that are marked as steps, by name. */
+export function readSteps(...pages: string[]): ReadonlyMap<string, string> {
+  return parseSteps(pages.map((page) => readFileSync(join(DOCS, page), 'utf8')).join('\n'));
 }
 
 export function parseSteps(markdown: string): ReadonlyMap<string, string> {

@@ -48,10 +48,10 @@ test.skipIf(lacks(SYSTEMD, ETCD))(
     const [q1, ...others] = await startWithoutBackup();
     await turnOnAuthentication(q1);
 
-    await q1.run(step('cluster', 'backup-first'));
+    await q1.run(step('backup', 'backup-first'));
     for (const machine of others) {
       machine.write('/root/backup.invitation', q1.read('/root/backup.invitation'));
-      await machine.run(step('cluster', 'backup-others'));
+      await machine.run(step('backup', 'backup-others'));
     }
     await expect.poll(async () => (await q1.attempt('quorate drill')).output, SOON).toContain('ok: the restored data');
 

@@ -54,7 +54,7 @@ async function renew(member: Container): Promise<void> {
 /** The last member gets the release in a folder of its own, by a switch of the link. */
 async function upgrade(work: string, members: readonly Container[]): Promise<void> {
   const archive = packNextRelease(join(work, 'backup'));
-  const inPlace = readSteps('operations.md').get('upgrade')!;
+  const inPlace = readSteps('upgrade.md').get('upgrade')!;
   const bySwitch = inPlace
     .replace('tar ', 'mkdir -m 755 /opt/next && tar ')
     .replace('/opt/quorate', '/opt/next && ln -sf /opt/next/quorate /usr/local/bin/quorate');

@@ -1,4 +1,4 @@
-/** Runs every command block of docs/operations.md and docs/backup.md on the shipped unit, on one cluster. */
+/** Runs every command block of the runbook and its related pages on the shipped unit, on one cluster. */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +16,11 @@ const SOON = { timeout: 120_000, interval: 2000 };
 const RAISED_REVISION = 1_000_000_000;
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, '../..', path), 'utf8');
-const PAGES = `${read('docs/operations.md')}\n${read('docs/backup.md')}`;
+const PAGES = ['operations', 'backup', 'restore', 'upgrade', 'full-store', 'damaged-data']
+  .map((page) => read(`docs/${page}.md`))
+  .join('\n');
+/** The steps that the tests in test/kind and later-settings.test.ts run. */
+const RUN_ELSEWHERE = /^(?:kubeadm-|helm-|backup-(?:first|others)$)/;
 const runbook = parseSteps(PAGES);
 const tutorial = parseSteps(read('docs/tutorial.md'));
 const followed = new Set<string>();
@@ -235,7 +239,7 @@ describe.skipIf(lacks(SYSTEMD, ETCD))('on real systemd', () => {
     await restoreFromBackup(cluster);
     await restoreFromSurvivor(cluster);
     await loseQuorum(cluster);
-    expect([...followed].sort()).toEqual([...runbook.keys()].sort());
+    expect([...followed].sort()).toEqual([...runbook.keys()].filter((name) => !RUN_ELSEWHERE.test(name)).sort());
     // A block with a need is for another kind of installation.
     expect(PAGES.match(/(?<!<!-- needs: .*\n\n)^```sh$/gm)).toHaveLength(runbook.size);
   });

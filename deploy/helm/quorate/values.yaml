@@ -34,7 +34,7 @@ persistence:
   # The data directory, as a folder of the volume.
   dataDir: data
 
-# true never bootstraps a cluster: a member without data can only rejoin its peers. For a takeover (docs/helm.md).
+# true never bootstraps a cluster: a member without data can only rejoin its peers. For a takeover (docs/bitnami.md).
 existingCluster: false
 # The headless Service, which is part of the members' URLs. An upgrade cannot change it. Default: <name>-peers.
 peerServiceName: ''

@@ -1,5 +1,5 @@
 /**
- * What `quorate usage` prints as JSON (docs/emergencies.md). Prefixes, keys and managers are escaped with keyText(), so
+ * What `quorate usage` prints as JSON (docs/full-store.md). Prefixes, keys and managers are escaped with keyText(), so
  * they are safe to display.
  */
 import { Code, EtcdError } from '../base/etcd-error.ts';

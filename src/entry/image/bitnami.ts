@@ -97,7 +97,7 @@ export function checkProtection(env: Environment, config: ServerConfig, containe
   if (isYes(env['ETCD_DISASTER_RECOVERY'])) {
     throw new Error(
       "ETCD_DISASTER_RECOVERY (disasterRecovery) is not supported. Return to Bitnami's image before another member restarts, " +
-        'which would erase its data. Then turn the setting off, and switch again (docs/helm.md)',
+        'which would erase its data. Then turn the setting off, and switch again (docs/bitnami.md)',
     );
   }
   // Bitnami's image also ignores the snapshot once there is data.
@@ -125,7 +125,7 @@ export function checkProtection(env: Environment, config: ServerConfig, containe
     throw new Error(
       `${log} records that Bitnami's preStop hook has removed member ${removed}. If the other members still run etcd, return to ` +
         "Bitnami's image, which adds it again, and set removeMemberOnContainerTermination=false before the next switch. " +
-        'If they run quorate, keep this image: once `etcdctl member add` has added this member, delete its claim and its pod (docs/helm.md)',
+        'If they run quorate, keep this image: once `etcdctl member add` has added this member, delete its claim and its pod (docs/bitnami.md)',
     );
   }
 }

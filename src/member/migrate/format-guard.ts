@@ -21,7 +21,7 @@ This file keeps releases that know only format 1 from starting on the directory,
 because they would not find the data. DO NOT DELETE IT.
 
 To continue, start a release that supports format 2.
-To return to an earlier release, follow the rollback procedure in docs/operations.md.
+docs/upgrade.md says which releases you can return to.
 `;
 
 export function formatGuardBytes(): Uint8Array {

@@ -31,7 +31,7 @@ const SCRUB_INTERVAL_MS = 12 * HOUR_MS;
 const SCRUB_GRACE_MS = HOUR_MS;
 const LAST_SCRUB = 'quorate_scrub_last_success_timestamp_seconds';
 const DIFFERENT_DATA =
-  'save a snapshot of each member, and see "Members inherited different data" in docs/operations.md';
+  'save a snapshot of each member, and see "Members inherited different data" in docs/damaged-data.md';
 
 export function checkData(facts: ClusterFacts): Findings {
   const { members, missingList, hashes } = facts;
@@ -82,7 +82,7 @@ export function areComparable(a: MemberHash, b: MemberHash): boolean {
 }
 
 export function checkRepair(facts: ClusterFacts): Findings {
-  const next = 'see "Data is damaged" in docs/operations.md';
+  const next = 'see "Data is damaged" in docs/damaged-data.md';
   return eachScrape(facts, (scrape) => {
     if (!scrape.metrics.has('quorate_repair_pending')) return notApplicable('this server has no automatic repair');
     if (metric(scrape, 'quorate_repair_pending') > 0) return failure('damaged data awaits its repair', next);
@@ -96,7 +96,7 @@ export function checkRepair(facts: ClusterFacts): Findings {
 }
 
 export function checkScrub(facts: ClusterFacts): Findings {
-  const next = 'check --scrub-interval, and see "Scrubs do not complete" in docs/operations.md';
+  const next = 'check --scrub-interval, and see "Scrubs do not complete" in docs/damaged-data.md';
   return eachScrape(facts, (scrape) => {
     if (!scrape.metrics.has(LAST_SCRUB)) return notApplicable('this server has no scrubs');
     const { scrubIntervalMs = SCRUB_INTERVAL_MS } = scrape.flags;

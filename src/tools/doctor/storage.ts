@@ -31,13 +31,13 @@ const QUOTA_WARNING = 0.8;
 const QUOTA_FAILURE = 0.95;
 const PREFIX_QUOTA_WARNING = 0.9;
 const LONG_HISTORY_REVISIONS = 10_000;
-const FREE_SPACE = 'run `quorate usage`, and see "The database is full" in docs/operations.md';
+const FREE_SPACE = 'run `quorate usage`, and see "The database is full" in docs/full-store.md';
 
 export function checkAlarms(facts: ClusterFacts): Findings {
   const raised = (alarm: string): Finding =>
     failure(
       `the cluster's ${alarm} alarm is active`,
-      alarm === 'NOSPACE' ? FREE_SPACE : 'run `etcdctl alarm list`, and see "Data is damaged" in docs/operations.md',
+      alarm === 'NOSPACE' ? FREE_SPACE : 'run `etcdctl alarm list`, and see "Data is damaged" in docs/damaged-data.md',
     );
   return eachMember(
     facts,

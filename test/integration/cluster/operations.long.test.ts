@@ -1,6 +1,6 @@
 /**
- * Runs the procedures by hand of docs/operations.md on plain processes, without TLS or a service manager.
- * test/systemd/runbook.test.ts runs all its blocks on the shipped unit.
+ * Runs the procedures by hand of docs/operations.md and docs/restore.md on plain processes, without TLS or a service manager.
+ * test/systemd/runbook.test.ts runs all their blocks on the shipped unit.
  */
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,6 +17,7 @@ vi.setConfig({ testTimeout: 180_000 });
 const member = (name: string, host: number): GuideMember => ({ name, host, kind: 'quorate' });
 const [q1, q2, q3] = [member('q1', 11), member('q2', 12), member('q3', 13)];
 const ALL = [q1, q2, q3];
+const STEPS = readSteps('operations.md', 'restore.md');
 const STAND_INS = `unset ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY
 systemctl() { :; }; install() { :; }; chown() { :; }; runuser() { "\${@:4}"; }`;
 
@@ -55,7 +56,7 @@ function bootstrap(at: GuideMember): Promise<void> {
 
 /** Runs steps in one shell, with the member's folder for its configuration and its data. */
 function run({ name }: GuideMember, ...steps: string[]): Promise<string> {
-  const code = steps.map((step) => readSteps('operations.md').get(step) ?? expect.fail(`no step ${step}`));
+  const code = steps.map((step) => STEPS.get(step) ?? expect.fail(`no step ${step}`));
   return guide.run('variables', (variables) =>
     [variables, STAND_INS, ...code]
       .join('\n')

@@ -1,8 +1,12 @@
-/** The commands of docs/kubernetes.md and docs/kubeadm-by-hand.md. */
+/** The commands of docs/kubernetes.md and docs/kubeadm-by-hand.md, and those for kubeadm in docs/restore.md. */
 import { expect } from 'vitest';
 import { readSteps } from '../../support/migration-guide.ts';
 
-const STEPS = new Map([...readSteps('kubernetes.md'), ...readSteps('kubeadm-by-hand.md')]);
+const STEPS = new Map([
+  ...[...readSteps('restore.md')].filter(([name]) => name.startsWith('kubeadm-')),
+  ...readSteps('kubernetes.md'),
+  ...readSteps('kubeadm-by-hand.md'),
+]);
 
 /** The code block that is marked with this step. */
 export function step(name: string): string {

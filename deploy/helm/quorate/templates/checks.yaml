@@ -56,7 +56,7 @@ only with a name that does not follow from its alias.
 {{- if $installed }}
 {{- $container := first $installed.spec.template.spec.containers }}
 {{- if ne (toJson $installed.spec.selector.matchLabels) (include "quorate.selector" . | fromYaml | toJson) }}
-{{- fail (printf "StatefulSet %s is from another chart. To take over its volumes, follow docs/helm.md#take-over-from-bitnami" $name) }}
+{{- fail (printf "StatefulSet %s is from another chart. To take over its volumes, follow docs/bitnami.md" $name) }}
 {{- end }}
 {{- $args := $container.args | join " " }}
 {{- $_ := set $existing "members" (regexFind "--initial-cluster=\\S+" $args | splitList "," | len) }}

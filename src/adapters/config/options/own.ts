@@ -36,7 +36,7 @@ export const OWN_OPTIONS = [
     default: '',
     support: 'supported',
     repeatable: true,
-    help: 'Limits on the live bytes or keys under a prefix, as /registry/events/=1GiB or /jobs/=50000keys. A prefix at its limit accepts no new keys. Repeat the flag, or separate limits with commas (docs/emergencies.md).',
+    help: 'Limits on the live bytes or keys under a prefix, as /registry/events/=1GiB or /jobs/=50000keys. A prefix at its limit accepts no new keys. Repeat the flag, or separate limits with commas (docs/full-store.md).',
   },
   {
     name: 'tenant-quota',

@@ -25,7 +25,7 @@ import { withControlPlane, withTrial } from './kubeadm.ts';
 import { setupOf } from './membership.ts';
 import { highestRevisionOf, keyIn, StoredSurvivors } from './survivors.ts';
 
-const WITHOUT_CA = `give --cacert and --ca-key, or --invitation. Without them, ${FORCE_NEW_CLUSTER}: see "Quorum loss" in docs/operations.md`;
+const WITHOUT_CA = `give --cacert and --ca-key, or --invitation. Without them, ${FORCE_NEW_CLUSTER}: see "Force a new cluster" in docs/restore.md`;
 
 interface Sources extends Pick<RecoveryRequest, 'from' | 'choice'> {
   readonly dirs: readonly string[];

@@ -225,7 +225,7 @@ export class StoredSurvivors implements Survivors {
     await access.saveDirectory(directory, file, (line) => losses.push(line));
     // The surveyed revision would then be a false promise.
     if (losses.length > 0)
-      throw new Error(`${source} is damaged (${losses.join('; ')}): choose another state, or see docs/operations.md`);
+      throw new Error(`${source} is damaged (${losses.join('; ')}): choose another state, or see docs/restore.md`);
     const restored = await this.#fromSnapshot(file, candidate, member);
     rmSync(work, { recursive: true });
     return restored;

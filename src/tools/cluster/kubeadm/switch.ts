@@ -285,7 +285,7 @@ export class Switcher {
     updateAdoption(this.#context.host.node, { unfinished: undefined });
     throw new Error(
       `the hash at revision ${before.revision} was ${before.hash}, and is ${after.hash} now: keep ${saved}, which holds ` +
-        'the earlier state, and see "Restore" in docs/kubeadm-by-hand.md',
+        'the earlier state, and see "On kubeadm nodes by hand" in docs/restore.md',
     );
   }
 

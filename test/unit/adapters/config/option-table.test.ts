@@ -74,7 +74,7 @@ describe('docs/flags.md', () => {
     for (const [name] of optionNames()) expect(doc).toContain(`\`${name}\``);
   });
 
-  test.each(['flags', 'emergencies'])('the YAML example in %s.md has only valid keys and values', (page) => {
+  test.each(['flags', 'full-store'])('the YAML example in %s.md has only valid keys and values', (page) => {
     const [, example = ''] = /```yaml\n(.*?)```/s.exec(readFileSync(join(REPO, `docs/${page}.md`), 'utf8')) ?? [];
     expect(parseConfigFile(page, example).warnings).toEqual([]);
   });
