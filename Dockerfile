@@ -7,7 +7,7 @@
 #
 #   docker build --target drop-in -t quorate:drop-in .
 #
-# package-lock.json pins all package versions. To use a private registry or a proxy, pass npm's configuration and the
+# The lock files pin all package versions. To use a private registry or a proxy, pass npm's configuration and the
 # CA certificates as build secrets. Neither is left in the image:
 #
 #   docker build --secret id=npmrc,src=$HOME/.npmrc --secret id=ca,src=/etc/ssl/certs/ca-certificates.crt -t quorate .
@@ -24,12 +24,15 @@ COPY scripts/node scripts/node
 # No install scripts run, because the native modules are prebuilt.
 RUN --mount=type=secret,id=npmrc,target=/root/.npmrc --mount=type=secret,id=ca \
     if [ -f /run/secrets/ca ]; then export NODE_EXTRA_CA_CERTS=/run/secrets/ca; fi; \
-    npm ci --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error
+    for dir in . scripts/node; do \
+      (cd $dir && npm ci --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error) || exit; \
+    done
 COPY src src
 COPY scripts scripts
 COPY LICENSE ./
-# The image gets the lock file's Node, whose hash npm has checked. The code cache must come from the same one.
-RUN node_modules/.bin/node scripts/build.ts && node_modules/.bin/node scripts/docker/root-fs.ts /rootfs && mkdir /empty
+# The image gets the Node of scripts/node, whose hash npm has checked. The code cache must come from the same one.
+ENV SHIPPED_NODE=scripts/node/node_modules/.bin/node
+RUN $SHIPPED_NODE scripts/build.ts && $SHIPPED_NODE scripts/docker/root-fs.ts --sbom /rootfs && mkdir /empty
 
 # Only the runtime files: Node, its libraries, the bundle and LMDB. There is no shell and no package manager.
 FROM scratch AS quorate
@@ -62,7 +65,7 @@ USER 0:0
 COPY --from=etcd /usr/local/bin/etcdctl /usr/local/bin/etcdutl /usr/local/bin/
 
 FROM build AS drop-in-files
-RUN node_modules/.bin/node scripts/docker/root-fs.ts /drop-in drop-in
+RUN $SHIPPED_NODE scripts/docker/root-fs.ts --sbom /drop-in drop-in
 
 # As etcd's image: root, and no entry point, volume or health check. A stage cannot drop a volume that it inherits.
 FROM scratch AS drop-in

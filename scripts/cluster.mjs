@@ -6,7 +6,6 @@ import {
   ensureDependencies,
   ensureGenerated,
   ignoreDebugSignal,
-  node,
   root,
   serverCommand,
   serverEnvironment,
@@ -18,7 +17,7 @@ ensureGenerated();
 ensureBundle();
 
 const main = join(root, 'scripts', 'cluster', 'main.ts');
-const cluster = spawn(node, ['--disable-sigusr1', main, ...process.argv.slice(2)], {
+const cluster = spawn(process.execPath, ['--disable-sigusr1', main, ...process.argv.slice(2)], {
   stdio: 'inherit',
   env: { QUORATE_COMMAND: JSON.stringify(serverCommand), ...serverEnvironment },
 });

@@ -6,7 +6,7 @@ const isCheck = process.argv.includes('--check');
 for (const { path, text } of await pages(readPublished())) {
   if (existsSync(path) && readFileSync(path, 'utf8') === text) continue;
   if (isCheck) {
-    console.error(`${path} does not match bench/published.json: run node_modules/.bin/node scripts/gen-figures.ts`);
+    console.error(`${path} does not match bench/published.json: run node scripts/gen-figures.ts`);
     process.exitCode = 1;
   } else {
     writeFileSync(path, text);

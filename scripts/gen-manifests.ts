@@ -61,7 +61,7 @@ for (const [name, lines] of Object.entries(FILES)) {
   const wanted = await format(lines().join('\n'), { ...(await resolveConfig(path)), filepath: path });
   if (!process.argv.includes('--check')) writeFileSync(path, wanted);
   else if (!existsSync(path) || readFileSync(path, 'utf8') !== wanted) {
-    console.error(`deploy/${name} is stale: run node_modules/.bin/node scripts/gen-manifests.ts`);
+    console.error(`deploy/${name} is stale: run node scripts/gen-manifests.ts`);
     process.exitCode = 1;
   }
 }

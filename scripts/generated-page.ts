@@ -10,7 +10,7 @@ export async function writePage(name: string, markdown: string): Promise<void> {
   if (!process.argv.includes('--check')) {
     writeFileSync(file, wanted);
   } else if (!existsSync(file) || readFileSync(file, 'utf8') !== wanted) {
-    console.error(`docs/${name} is stale; run: node_modules/.bin/node scripts/gen-flags-doc.ts`);
+    console.error(`docs/${name} is stale; run: node scripts/gen-flags-doc.ts`);
     process.exitCode = 1;
   }
 }

@@ -7,19 +7,16 @@
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempDisposableSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { RELEASE_IMAGE } from '#tools/cluster/kubeadm/images.ts';
+import { LOCKED } from './build/sbom.ts';
 import { imageFileIn, writeArchiveFolder } from './release/archive-folder.ts';
-import { REPO } from './release/program-files.ts';
+import { nodeIn, REPO } from './release/program-files.ts';
 
 const PROCESSORS = ['x64', 'arm64'];
 const CHECKSUMS = join(REPO, 'dist/SHA256SUMS');
-
-interface LockFile {
-  readonly packages: Readonly<Record<string, { readonly version: string; readonly integrity?: string }>>;
-}
 
 const { version, optionalDependencies } = JSON.parse(readFileSync(join(REPO, 'package.json'), 'utf8')) as {
   version: string;
@@ -31,16 +28,14 @@ const unknown = wanted.find((arch) => !PROCESSORS.includes(arch));
 if (unknown !== undefined) throw new Error(`${unknown}: there are ${PROCESSORS.join(' and ')}`);
 
 run(process.execPath, [join(REPO, 'scripts/gen-version.ts'), '--check'], REPO);
-run(process.execPath, [join(REPO, 'scripts/build.ts'), '--reproducible'], REPO);
 // A failed run must not leave the checksums of archives that it has replaced.
 rmSync(CHECKSUMS, { force: true });
-const work = mkdtempSync(join(tmpdir(), 'quorate-release-'));
-try {
-  const archives = (wanted.length > 0 ? wanted : PROCESSORS).flatMap(makeArchives);
-  writeFileSync(CHECKSUMS, archives.map(checksumLine).join(''));
-} finally {
-  rmSync(work, { recursive: true, force: true });
-}
+using temporary = mkdtempDisposableSync(join(tmpdir(), 'quorate-release-'));
+const work = temporary.path;
+// The code cache must come from the Node that the archive contains.
+run(nodeIn(installFor(process.arch), process.arch), [join(REPO, 'scripts/build.ts'), '--reproducible'], REPO);
+const archives = (wanted.length > 0 ? wanted : PROCESSORS).flatMap(makeArchives);
+writeFileSync(CHECKSUMS, archives.map(checksumLine).join(''));
 
 /** Returns their paths. */
 function makeArchives(arch: string): string[] {
@@ -70,17 +65,17 @@ function checksumLine(path: string): string {
   return `${createHash('sha256').update(readFileSync(path)).digest('hex')}  ${basename(path)}\n`;
 }
 
-/** Installs the add-ons and Node for any architecture. npm checks each against its hash in the lock file. */
+/** Installs the add-ons and Node for any architecture, once. npm checks each against its hash in the lock file. */
 function installFor(arch: string): string {
   const dir = join(work, `packages-${arch}`);
+  if (existsSync(dir)) return dir;
   mkdirSync(dir);
-  const { packages } = JSON.parse(readFileSync(join(REPO, 'package-lock.json'), 'utf8')) as LockFile;
   const names = [...Object.keys(optionalDependencies), `node-linux-${arch}`];
   const dependencies: Record<string, string> = {};
   const locked: Record<string, object> = { '': { dependencies } };
   for (const name of names.filter((each) => each.includes(`-linux-${arch}`))) {
-    const entry = packages[`node_modules/${name}`];
-    if (entry?.integrity === undefined) throw new Error(`package-lock.json has no hash of ${name}`);
+    const entry = LOCKED[`node_modules/${name}`];
+    if (entry?.integrity === undefined) throw new Error(`no lock file has a hash of ${name}`);
     // Here it is not optional, because npm omits an optional package with a wrong hash in silence.
     dependencies[name] = entry.version;
     locked[`node_modules/${name}`] = { version: entry.version, integrity: entry.integrity };

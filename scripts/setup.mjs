@@ -1,6 +1,6 @@
 /**
- * Prepares what `npm start` and `npm test` need: the locked dependencies, including the pinned Node, and the bundle. It
- * is plain JavaScript, and runs on the machine's Node. It prints each step, and skips those that are up to date.
+ * Prepares what `npm start` and `npm test` need: the locked dependencies and the bundle. It prints each step, and skips
+ * those that are up to date. It is plain JavaScript, so that a Node that is too old still reaches the check of its version.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -12,15 +12,20 @@ import nodeEnvironment from './node-environment.json' with { type: 'json' };
 import nodeOptions from './node-options.json' with { type: 'json' };
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
-export const node = join(root, 'node_modules', '.bin', 'node');
 export const bundle = join(root, 'dist', 'quorate.mjs');
 /** The server's command line and environment; see docs/internals/adr/0004-garbage.md. */
-export const serverCommand = [node, ...nodeOptions, bundle];
+export const serverCommand = [process.execPath, ...nodeOptions, bundle];
 export const serverEnvironment = { ...nodeEnvironment, ...process.env };
+
+const oldestNode = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).engines.node.replace('>=', '');
+if (process.versions.node.localeCompare(oldestNode, 'en', { numeric: true }) < 0) {
+  say(`needs Node ${oldestNode} or newer; this is ${process.version}`);
+  process.exit(1);
+}
 
 /**
  * For the scripts that stay the parent of a server, and so get the signals that are meant for it. By default SIGUSR1 opens Node's
- * debugger. The machine's Node may be too old for --disable-sigusr1.
+ * debugger. With --disable-sigusr1, an old Node would fail before the check of its version.
  */
 export function ignoreDebugSignal() {
   process.on('SIGUSR1', () => {});
@@ -54,7 +59,7 @@ function digest(paths) {
 function filesBelow(dir) {
   return readdirSync(dir, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath ?? entry.path, entry.name))
+    .map((entry) => join(entry.parentPath, entry.name))
     .sort();
 }
 
@@ -68,15 +73,12 @@ function onceFor(path, inputs, result, work) {
 }
 
 export function ensureDependencies() {
-  onceFor(join(root, 'node_modules', '.quorate-lock'), [join(root, 'package-lock.json')], node, () => {
+  const modules = join(root, 'node_modules');
+  onceFor(join(modules, '.quorate-lock'), [join(root, 'package-lock.json')], join(modules, 'esbuild'), () => {
     // Updating an existing node_modules is much faster than a clean install.
-    const how = existsSync(join(root, 'node_modules')) ? ['install', '--no-save'] : ['ci'];
-    // No package needs its install scripts, because native modules and Node are prebuilt.
+    const how = existsSync(modules) ? ['install', '--no-save'] : ['ci'];
+    // No package needs its install scripts, because the native modules are prebuilt.
     run('installing dependencies', 'npm', [...how, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
-    if (!existsSync(node)) {
-      say(`there is no ready-made Node for ${process.platform} on ${process.arch} (scripts/node/package.json)`);
-      process.exit(1);
-    }
   });
 }
 
@@ -86,13 +88,12 @@ export function ensureGenerated() {
     filesBelow(join(root, 'proto')),
     join(root, 'src', 'core', 'gen'),
     () => {
-      run('checking the generated codecs', node, [join(root, 'scripts', 'gen-proto.ts'), '--check']);
+      run('checking the generated codecs', process.execPath, [join(root, 'scripts', 'gen-proto.ts'), '--check']);
     },
   );
 }
 
-/** `builder`: the Node that builds. */
-export function ensureBundle(builder = node) {
+export function ensureBundle() {
   const inputs = [
     ...filesBelow(join(root, 'src')),
     ...filesBelow(join(root, 'scripts', 'build')),
@@ -102,6 +103,6 @@ export function ensureBundle(builder = node) {
     join(root, 'package-lock.json'),
   ];
   onceFor(join(root, 'dist', '.stamp'), inputs, bundle, () => {
-    run('building', builder, [join(root, 'scripts', 'build.ts')]);
+    run('building', process.execPath, [join(root, 'scripts', 'build.ts')]);
   });
 }

@@ -5,7 +5,6 @@ import {
   ensureBundle,
   ensureDependencies,
   ensureGenerated,
-  node,
   root,
   say,
   serverCommand,
@@ -24,5 +23,9 @@ if (fetched.status !== 0) say('could not download etcd; the tests use one on the
 const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
 // Test the bundle that `npm start` runs. It also starts three times as fast as the sources.
 const env = { QUORATE_COMMAND: JSON.stringify(serverCommand), ...serverEnvironment };
-const { status } = spawnSync(node, [vitest, 'run', ...process.argv.slice(2)], { cwd: root, stdio: 'inherit', env });
+const { status } = spawnSync(process.execPath, [vitest, 'run', ...process.argv.slice(2)], {
+  cwd: root,
+  stdio: 'inherit',
+  env,
+});
 process.exitCode = status ?? 1;

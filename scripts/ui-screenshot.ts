@@ -2,7 +2,7 @@
  * The pictures of the dashboard, taken in a headless browser: three members under load (docs/ui.md), and one member that a
  * custom resource floods (docs/full-store.md). `--only=cluster` or `--only=flood` takes one set. The flood also prints the report
  * of `quorate usage` that stands above its picture.
- * `node_modules/.bin/node scripts/ui-screenshot.ts [--seconds=150] [--out=docs] [--all]`; with --all in the dark and on a phone too.
+ * `node scripts/ui-screenshot.ts [--seconds=150] [--out=docs] [--all]`; with --all in the dark and on a phone too.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

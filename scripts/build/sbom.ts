@@ -30,7 +30,10 @@ type Locked = Pick<Manifest, 'version' | 'license'> & { readonly integrity?: str
 const ROOT = join(import.meta.dirname, '../..');
 const readJson = (...path: string[]): unknown => JSON.parse(readFileSync(join(ROOT, ...path), 'utf8'));
 const OWN = readJson('package.json') as Manifest;
-const { packages: LOCKED } = readJson('package-lock.json') as { packages: Record<string, Locked> };
+const lockedIn = (dir: string): Record<string, Locked> =>
+  (readJson(dir, 'package-lock.json') as { packages: Record<string, Locked> }).packages;
+/** The dependencies, and the Node of the archives and the images, by their paths in node_modules. */
+export const LOCKED = { ...lockedIn('.'), ...lockedIn('scripts/node') };
 
 /** `dirs`: the folders of the bundled packages, relative to the repository. */
 export function packageComponents(dirs: readonly string[]): Component[] {
@@ -46,7 +49,7 @@ export function packageComponents(dirs: readonly string[]): Component[] {
 /** Node, as the npm package of this name supplies it. Scanners find its advisories by the CPE. */
 export function nodeComponent(name: string): Component {
   const version = LOCKED[`node_modules/${name}`]?.version;
-  if (version === undefined) throw new Error(`package-lock.json lacks ${name}`);
+  if (version === undefined) throw new Error(`scripts/node/package-lock.json lacks ${name}`);
   const cpe = `cpe:2.3:a:nodejs:node.js:${version}:*:*:*:*:*:*:*`;
   return { ...npmComponent({ name, version }), type: 'application', name: 'node', cpe };
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Ensures that the engine has the Dockerfile's base image. If it is missing and no registry is reachable, assembles a
-# substitute from Debian's packages (libc, a shell, coreutils), this repository's Node, and this machine's npm and CA
+# substitute from Debian's packages (libc, a shell, coreutils), and this machine's Node, npm and CA
 # certificates. The substitute is only for tests; publish images built on the real one.
 set -euo pipefail
 
@@ -13,7 +13,7 @@ say() { printf 'base-image: %s\n' "$*" >&2; }
 if docker image inspect "$image" >/dev/null 2>&1; then exit 0; fi
 if timeout 60 docker pull -q "$image" >/dev/null 2>&1; then exit 0; fi
 
-node="$(realpath "$repo/node_modules/.bin/node")"
+node="$(node --print process.execPath)"
 npm="$(dirname "$(dirname "$(realpath "$(command -v npm)")")")"
 for file in "$node" "$npm/bin/npm-cli.js"; do
   [ -e "$file" ] || { say "$image cannot be pulled, nor be made here: no $file"; exit 1; }

@@ -45,10 +45,11 @@ function ownersOf(files: readonly string[]): string[] {
     if (list === undefined) continue;
     for (const path of readFileSync(list, 'utf8').split('\n')) owners.set(withoutUsr(path), record);
   }
-  const records = files.flatMap((file) => {
+  const records = files.map((file) => {
     const record = owners.get(withoutUsr(realpathSync(file)));
-    if (record === undefined) console.warn(`no package of this system owns ${file}: the SBOM will omit it`);
-    return record ?? [];
+    if (record === undefined)
+      throw new Error(`no Debian package owns ${file}, so the SBOM would omit it: install the file from Debian`);
+    return record;
   });
   return [...new Set(records)];
 }

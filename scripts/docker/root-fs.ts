@@ -1,13 +1,16 @@
 /**
- * Assembles the image's file system: `node scripts/docker/root-fs.ts <directory> [drop-in]`. It runs in the Dockerfile's
- * build stage, after the bundle is built. It copies Node, the shared libraries of Node and LMDB, env (for the bundle's
- * shebang), the bundle, the packages outside the bundle, and the licences of all these.
+ * Assembles the image's file system: `node scripts/docker/root-fs.ts [--sbom] <directory> [drop-in]`. It runs in the
+ * Dockerfile's build stage, after the bundle is built. It copies the Node that runs it, the shared libraries of Node and
+ * LMDB, env (for the bundle's shebang), the bundle, and the packages outside the bundle.
+ *
+ * --sbom adds the licences and SBOM entries of Node and of Debian's files. The Node of scripts/node must then run it.
  */
 import { chmodSync, mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { parseArgs } from 'node:util';
 import { loadAddon } from '#adapters/storage/lmdb/native/addon.ts';
 import nodeOptions from '../node-options.json' with { type: 'json' };
-import { addNode, copyFile, copyProgram, REPO } from '../release/program-files.ts';
+import { copyFile, copyProgram, describeNode, REPO } from '../release/program-files.ts';
 import { describePackages } from './debian-packages.ts';
 import { addDropInPaths, shellFiles } from './drop-in.ts';
 
@@ -18,10 +21,11 @@ const ROOT_USER = 'root:x:0:0:root:/:/sbin/nologin';
 /** As in other images without a shell. */
 const PLAIN_USER_ID = 65532;
 const PLAIN_USER = `quorate:x:${PLAIN_USER_ID}:${PLAIN_USER_ID}:quorate:/var/lib/quorate:/sbin/nologin`;
-const target = process.argv[2];
-if (target === undefined) throw new Error('usage: root-fs.ts <directory> [drop-in]');
+const { values, positionals } = parseArgs({ options: { sbom: { type: 'boolean' } }, allowPositionals: true });
+const [target, variant] = positionals;
+if (target === undefined) throw new Error('usage: root-fs.ts [--sbom] <directory> [drop-in]');
 const rootFs: string = target;
-const isDropIn = process.argv[3] === 'drop-in';
+const isDropIn = variant === 'drop-in';
 
 loadAddon();
 const systemFiles = [...new Set([ENV, ...sharedLibraries(), ...(isDropIn ? shellFiles() : [])])];
@@ -30,7 +34,8 @@ const lib = join(rootFs, 'usr/local/lib/quorate');
 copyProgram(lib);
 shortenShebang(join(lib, 'quorate.mjs'));
 copyFile(join(REPO, 'LICENSE'), join(lib, 'LICENSE'));
-addNode(lib, join(rootFs, 'usr/local/bin/node'), { others: describePackages(systemFiles, rootFs) });
+copyFile(process.execPath, join(rootFs, 'usr/local/bin/node'));
+if (values.sbom) describeNode(lib, join(REPO, 'scripts/node'), process.arch, describePackages(systemFiles, rootFs));
 for (const name of ['quorate', 'etcd']) symlinkSync('../lib/quorate/quorate.mjs', join(rootFs, 'usr/local/bin', name));
 writeSystemFiles();
 if (isDropIn) addDropInPaths(rootFs);

@@ -45,7 +45,7 @@ ETCD_BIN_DIR='' bash scripts/fetch-etcd.sh || say 'the scenarios that need this 
 case "${command[*]} " in *kubeadm-adopt* | *kubeadm-trial* | *' test/kind/ '*) npm run -s release -- x64 ;; esac
 # These start from the previous release, whose build needs it too.
 case "${command[*]} " in *chart-dependency* | *kubeadm-adopt-upgrade* | *' test/kind/ '*)
-  node_modules/.bin/node --input-type=module --eval "
+  node --input-type=module --eval "
     import { previousArchive } from './test/kind/support/previous-release.ts';
     await previousArchive();" || say 'the scenarios that start from the previous release cannot run'
   ;;

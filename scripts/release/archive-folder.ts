@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { IMAGE_FILE } from '#tools/cluster/kubeadm/images.ts';
 import { launcherScript } from '../build/launcher.ts';
 import { addLibatomic } from './libatomic.ts';
-import { addNode, ARCHIVE_DOCUMENTS, copyProgram, REPO } from './program-files.ts';
+import { ARCHIVE_DOCUMENTS, copyFile, copyProgram, describeNode, nodeIn, REPO } from './program-files.ts';
 
 /** The folder beside Node with the shared libraries that a system may lack. */
 const LIBRARY_DIR = 'node-libraries';
@@ -13,7 +13,8 @@ const LIBRARY_DIR = 'node-libraries';
 export function writeArchiveFolder(dir: string, packages: string, arch: string): void {
   const lib = join(dir, 'lib');
   copyProgram(lib, packages, arch);
-  addNode(lib, join(lib, 'node'), { packages, arch, others: addLibatomic(join(lib, LIBRARY_DIR), arch) });
+  copyFile(nodeIn(packages, arch), join(lib, 'node'));
+  describeNode(lib, packages, arch, addLibatomic(join(lib, LIBRARY_DIR), arch));
   for (const path of ARCHIVE_DOCUMENTS) cpSync(join(REPO, path), join(dir, path), { recursive: true });
   const launcher = launcherScript('"$dir/lib/node"', '$dir/lib/quorate.mjs', LIBRARY_DIR);
   writeFileSync(join(dir, 'quorate'), launcher, { mode: 0o755 });

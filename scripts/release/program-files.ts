@@ -26,12 +26,6 @@ interface Manifest {
   readonly optionalDependencies?: Readonly<Record<string, string>>;
 }
 
-interface NodeOptions {
-  readonly packages?: string;
-  readonly arch?: string;
-  readonly others?: readonly Component[];
-}
-
 /** `packages`: a folder with node_modules for the system and processor that the files are for. */
 export function copyProgram(target: string, packages = REPO, arch: string = process.arch): void {
   const dist = join(REPO, 'dist');
@@ -42,17 +36,14 @@ export function copyProgram(target: string, packages = REPO, arch: string = proc
   for (const name of dependenciesOf(REPO)) copyPackage(name, packages, { target, root: packages, copied });
 }
 
-/**
- * Copies the Node of the lock file to `executable`. Beside the program in `target`, it adds Node's licence, and makes
- * the SBOM list what is there, and the `others`.
- */
-export function addNode(
-  target: string,
-  executable: string,
-  { packages = REPO, arch = process.arch, others = [] }: NodeOptions,
-): void {
+/** The Node for that processor in `packages`, a folder with node_modules. */
+export function nodeIn(packages: string, arch: string): string {
+  return join(packages, `node_modules/node-linux-${arch}/bin/node`);
+}
+
+/** Adds Node's licence beside the program in `target`, and makes the SBOM list what is there, Node and the `others`. */
+export function describeNode(target: string, packages: string, arch: string, others: readonly Component[]): void {
   const name = `node-linux-${arch}`;
-  copyFile(join(packages, 'node_modules', name, 'bin/node'), executable);
   copyFile(join(packages, 'node_modules', name, 'LICENSE'), join(target, 'node.licence.txt'));
   const sbom = join(target, 'quorate.cdx.json');
   const present = readSbom(sbom).flatMap(({ scope, ...component }) =>

@@ -20,7 +20,7 @@ interface TunableSocket {
   setKeepAlive(enable: boolean, idleMs: number, intervalMs: number, probes: number): unknown;
 }
 
-/** Call for every accepted or dialled socket. Older versions of Node ignore the interval and the number of probes. */
+/** Call for every accepted or dialled socket. */
 export function tuneSocket(socket: TunableSocket): void {
   socket.setNoDelay(true);
   socket.setKeepAlive(true, KEEPALIVE_IDLE_MS, KEEPALIVE_INTERVAL_MS, KEEPALIVE_PROBES);

@@ -15,7 +15,7 @@ const REGRESSIONS = join(import.meta.dirname, 'regressions');
 
 const ROOT = join(import.meta.dirname, '../..');
 const SLICED_QUORATE = [
-  join(ROOT, 'node_modules/.bin/node'),
+  process.execPath,
   `--import=${join(ROOT, 'test/support/sliced-writes.ts')}`,
   join(ROOT, 'src/entry/main.ts'),
 ];

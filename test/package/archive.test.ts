@@ -90,7 +90,7 @@ describe('the release archive', { timeout: TIMEOUT_MS }, () => {
       const sums = (dir: string): string[] => readFileSync(join(dir, 'dist/SHA256SUMS'), 'utf8').split('\n');
       expect(sums(cwd)[0]).toBe(sums(REPO)[0]);
 
-      const lock = join(cwd, 'package-lock.json');
+      const lock = join(cwd, 'scripts/node/package-lock.json');
       const hash = new RegExp(`("node_modules/node-linux-${process.arch}": [^}]*sha512-).{8}`);
       writeFileSync(lock, readFileSync(lock, 'utf8').replace(hash, '$1AAAAAAAA'));
       await expect(release()).rejects.toThrow('EINTEGRITY');

@@ -18,9 +18,9 @@ import { expectCompleteSbom } from './sbom.ts';
 import { IS_FULL_LENGTH } from '../support/test-length.ts';
 
 const REPO = join(import.meta.dirname, '../..');
-const NODES = { 20: '20.20.2', 24: '24.23.0', oldest: '26.0.0', latest: '26.15.1' } as const;
+const NODES = { 20: '20.20.2', previous: '26.14.0', oldest: '26.15.0', latest: '26.15.1' } as const;
 const SUPPORTED = ['oldest', 'latest'] as const;
-const UNSUPPORTED = [20, 24] as const;
+const UNSUPPORTED = [20, 'previous'] as const;
 const MANAGERS = {
   npm: 'npm@12.2.3',
   pnpm: 'pnpm@12.31.0',
@@ -163,14 +163,17 @@ describe('the npm package', { timeout: INSTALL_MS }, () => {
     await expectInitWorks(program, dir, environment('latest'));
   });
 
-  test('reports the required Node version when run on an older one', async () => {
+  test('reports the required Node version on an older one, installed and in a checkout', async () => {
     const dir = mkdtempSync(join(work, 'user-'));
     writeFileSync(join(dir, 'package.json'), '{ "name": "user", "private": true }');
     await manage('npm', ['install', '--loglevel=error', tarball], dir, 'latest');
     for (const line of UNSUPPORTED) {
-      const message = `needs Node 26 or newer; this is v${NODES[line]}`;
+      const message = `needs Node 26.15 or newer; this is v${NODES[line]}`;
       await expect(run(join(dir, 'node_modules/.bin/quorate'), ['--version'], dir, environment(line))).rejects.toThrow(
         new RegExp(`failed:\nquorate: ${RegExp.escape(message)}\n$`),
+      );
+      await expect(run('node', ['scripts/start.mjs'], REPO, environment(line))).rejects.toThrow(
+        `quorate: ${message}\n`,
       );
     }
   });

@@ -17,8 +17,7 @@ export const KEEP_ALARMS = '--auto-disarm=false';
  */
 export function quorateCommand(): Command {
   const own = commandWords(process.env['QUORATE_COMMAND']);
-  const [file, ...args] =
-    own.length > 0 ? own : [join(REPO, 'node_modules/.bin/node'), join(REPO, 'src/entry/main.ts')];
+  const [file, ...args] = own.length > 0 ? own : [process.execPath, join(REPO, 'src/entry/main.ts')];
   return { kind: 'quorate', file: file ?? '', args };
 }
 
@@ -38,11 +37,10 @@ export function startQuorate(options: ServerOptions = {}, command?: Command): Pr
  */
 export async function withBundle<T>(body: () => Promise<T>): Promise<T> {
   if (process.env['QUORATE_COMMAND'] !== undefined) return body();
-  const node = join(REPO, 'node_modules/.bin/node');
   // Below the repository, so that node_modules is found from there.
   const bundle = join(REPO, '.cache', `quorate-${process.pid}.mjs`);
-  await promisify(execFile)(node, [join(REPO, 'scripts/build.ts'), `--outfile=${bundle}`], { cwd: REPO });
-  process.env['QUORATE_COMMAND'] = JSON.stringify([node, ...nodeOptions, bundle]);
+  await promisify(execFile)(process.execPath, [join(REPO, 'scripts/build.ts'), `--outfile=${bundle}`], { cwd: REPO });
+  process.env['QUORATE_COMMAND'] = JSON.stringify([process.execPath, ...nodeOptions, bundle]);
   Object.assign(process.env, { ...nodeEnvironment, ...process.env });
   try {
     return await body();

@@ -52,8 +52,7 @@ export function spaceNow(dir: string): VolumeSpace | undefined {
   }
 }
 
-/** Blocks are counted in `frsize`, which older Node releases do not report. On virtiofs, `bsize` is 256 times as large. */
-export function spaceOf({ bavail, blocks, bsize, frsize }: StatsFs): VolumeSpace | undefined {
-  const blockBytes = frsize || bsize;
-  return blocks > 0 ? { freeBytes: bavail * blockBytes, totalBytes: blocks * blockBytes } : undefined;
+/** Blocks are counted in `frsize`. On virtiofs, `bsize` is 256 times as large. */
+export function spaceOf({ bavail, blocks, frsize }: StatsFs): VolumeSpace | undefined {
+  return blocks > 0 ? { freeBytes: bavail * frsize, totalBytes: blocks * frsize } : undefined;
 }

@@ -20,7 +20,7 @@ export type ListenAddress = TcpAddress | { readonly path: string };
 
 export interface ListeningOptions {
   readonly address: ListenAddress;
-  /** A unix socket gets only one, as does any address outside Linux or before Node 26.4. */
+  /** A unix socket gets only one, as does any address outside Linux. */
   readonly count: number;
   /** Whether other processes may listen on the address too. */
   readonly reusePort: boolean;
@@ -31,8 +31,7 @@ export interface ListeningOptions {
 export async function openListeningSockets(options: ListeningOptions): Promise<readonly Server[]> {
   const { address, count, reusePort, onConnection } = options;
   const open = (where: ListenOptions): Promise<Server> => listen({ ...where, backlog: LISTEN_BACKLOG }, onConnection);
-  if ('path' in address || process.platform !== 'linux' || !('BoundSocket' in net))
-    return [await open({ ...address, reusePort })];
+  if ('path' in address || process.platform !== 'linux') return [await open({ ...address, reusePort })];
   const openShared = (): Promise<Server> => open({ ...address, reusePort: true });
   // For port 0, the kernel chooses one that is free.
   const first = await (reusePort || address.port === 0 ? openShared() : ifFree(address, openShared)).catch(() => {});

@@ -35,7 +35,7 @@ class LocalCluster {
   stderr = '';
 
   constructor(...args: string[]) {
-    this.#child = spawn(join(ROOT, 'node_modules/.bin/node'), [join(ROOT, 'scripts/cluster/main.ts'), ...args]);
+    this.#child = spawn(process.execPath, [join(ROOT, 'scripts/cluster/main.ts'), ...args]);
     running.add(this.#child);
     this.#child.stdout?.on('data', (chunk: Buffer) => (this.stdout += chunk.toString()));
     this.#child.stderr?.on('data', (chunk: Buffer) => (this.stderr += chunk.toString()));

@@ -13,7 +13,6 @@ import { lacks, need } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
-const NODE = join(REPO, 'node_modules/.bin/node');
 const READY = 'ready to serve client requests';
 const DEBUGGER_OPENED = 'Debugger listening';
 /** Node opens its debugger within a few milliseconds of the signal. */
@@ -50,7 +49,7 @@ async function serverFlags(): Promise<string[]> {
 async function start([file = '', ...args]: readonly string[], ready = READY): Promise<Run> {
   const dir = mkdtempSync(join(tmpdir(), 'debug-signal-'));
   const debugPort = await freePort();
-  const PATH = [dirname(NODE), process.env['PATH']].join(delimiter);
+  const PATH = [dirname(process.execPath), process.env['PATH']].join(delimiter);
   const env = { ...process.env, PATH, NODE_OPTIONS: `--inspect-port=127.0.0.1:${debugPort}` };
   const child = spawn(file, [...args, `--data-dir=${dir}`], { env, stdio: ['ignore', 'pipe', 'pipe'] });
   const exited = once(child, 'exit');
@@ -95,14 +94,19 @@ describe.skipIf(lacks(CHILD_LIST))('SIGUSR1', () => {
   test.each<[string, () => string[]]>([
     ['the shell launcher', () => [bundle().replace(/mjs$/, 'bin')]],
     ["the bundle's first line, as in the image", () => [bundle()]],
-    ['node without options', () => [NODE, bundle()]],
-    ['npm start', () => [NODE, join(REPO, 'scripts/start.mjs')]],
+    ['node without options', () => [process.execPath, bundle()]],
+    ['npm start', () => [process.execPath, join(REPO, 'scripts/start.mjs')]],
   ])('is ignored when started by %s', async (_how, command) => {
     await expectSignalIgnored(await start([...command(), ...(await serverFlags())]));
   });
 
   test('is ignored by every process of npm run cluster', async () => {
-    const command = [NODE, join(REPO, 'scripts/cluster.mjs'), '--members=1', `--base-port=${await freePorts(2)}`];
+    const command = [
+      process.execPath,
+      join(REPO, 'scripts/cluster.mjs'),
+      '--members=1',
+      `--base-port=${await freePorts(2)}`,
+    ];
     await expectSignalIgnored(await start(command, 'ready after'));
   });
 
@@ -113,13 +117,13 @@ describe.skipIf(lacks(CHILD_LIST))('SIGUSR1', () => {
   });
 
   test("leaves no debugger open if it arrives during Node's own start-up without the launchers' options", async () => {
-    const run = await start([NODE, `--import=${EARLY_SIGNAL}`, bundle(), ...(await serverFlags())]);
+    const run = await start([process.execPath, `--import=${EARLY_SIGNAL}`, bundle(), ...(await serverFlags())]);
     expect(run.output).toContain(DEBUGGER_OPENED);
     expect(await isListening(run.debugPort)).toBe(false);
   });
 
   test('a debugger that --inspect asks for stays open', async () => {
-    const run = await start([NODE, '--inspect', bundle(), ...(await serverFlags())]);
+    const run = await start([process.execPath, '--inspect', bundle(), ...(await serverFlags())]);
     expect(await isListening(run.debugPort)).toBe(true);
   });
 
@@ -128,7 +132,7 @@ describe.skipIf(lacks(CHILD_LIST))('SIGUSR1', () => {
       const server = await require(${JSON.stringify(bundle().replace(/mjs$/, 'library.cjs'))}).startServer();
       console.log('listeners:', ['SIGUSR1', 'SIGINT', 'SIGTERM', 'SIGHUP'].map((name) => process.listenerCount(name)).join());
       await server.stop();`;
-    const run = await start([NODE, '--eval', `(async () => {${host}})()`, '--'], 'listeners:');
+    const run = await start([process.execPath, '--eval', `(async () => {${host}})()`, '--'], 'listeners:');
     expect(run.output).toContain('listeners: 0,0,0,0');
     await expect.poll(() => run.child.exitCode, { timeout: 20_000 }).toBe(0);
   });

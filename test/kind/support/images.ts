@@ -23,8 +23,8 @@ export async function buildImage(
     // The image has no ld.so.conf, so it would not find libraries in another compiler's folder.
     const environment = ['LD_LIBRARY_PATH=/lib/x86_64-linux-gnu', ...(tree === REPO ? [] : WITHOUT_DPKG)];
     // The script copies the Node that runs it, and each release ships its own.
-    const script = ['node_modules/.bin/node', 'scripts/docker/root-fs.ts'].map((path) => join(tree, path));
-    await run('env', [...environment, ...script, join(context, 'rootfs')]);
+    const node = tree === REPO ? process.execPath : join(tree, 'node_modules/.bin/node');
+    await run('env', [...environment, node, join(tree, 'scripts/docker/root-fs.ts'), join(context, 'rootfs')]);
     await mkdir(join(context, 'empty'));
     const dockerfile = await readFile(join(tree, 'Dockerfile'), 'utf8');
     const buildStage = /^FROM \S+ AS build\n.*?(?=^FROM )/ms;

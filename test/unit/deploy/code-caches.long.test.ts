@@ -11,7 +11,6 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import nodeOptions from '../../../scripts/node-options.json' with { type: 'json' };
 import { quorateCommand, withBundle } from '../../support/quorate-process.ts';
 
-const NODE = join(import.meta.dirname, '../../../node_modules/.bin/node');
 const BUILD_MS = 60_000;
 
 let dir: string;
@@ -55,6 +54,6 @@ test("V8 accepts the bundle's code cache under the server's options", { timeout:
 async function outputOf(options: readonly string[], script: string): Promise<unknown> {
   const file = join(dir, 'script.cjs');
   writeFileSync(file, script);
-  const { stdout } = await promisify(execFile)(NODE, [...nodeOptions, ...options, file]);
+  const { stdout } = await promisify(execFile)(process.execPath, [...nodeOptions, ...options, file]);
   return JSON.parse(stdout);
 }
