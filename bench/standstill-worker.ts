@@ -11,4 +11,5 @@ for (let lastMs = performance.now(); lastMs < endMs;) {
   if (nowMs - lastMs > longestMs) longestMs = nowMs - lastMs;
   lastMs = nowMs;
 }
+// oxlint-disable-next-line unicorn/require-post-message-target-origin -- A MessagePort has no origin.
 parentPort?.postMessage(longestMs);

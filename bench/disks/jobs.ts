@@ -89,7 +89,9 @@ async function usage(rig: Rig, profile: Profile): Promise<Figures> {
 function callOnLeader(use: (client: Client) => Promise<unknown>): Job['run'] {
   return async (rig, profile) => {
     const leader = await rig.leader();
-    return rig.measure(profile, leader, async () => void (await withClient(leader, use)));
+    return rig.measure(profile, leader, async () => {
+      await withClient(leader, use);
+    });
   };
 }
 

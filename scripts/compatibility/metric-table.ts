@@ -38,6 +38,7 @@ function ownMetrics(): { name: string; type: string; labels: string }[] {
   createEtcdMetrics(registry);
   registerProcessMetrics(registry);
   scrapes(registry);
+  // oxlint-disable-next-line no-new -- The constructor registers the metrics.
   new GrpcMetrics(registry, true);
   return registry
     .families()

@@ -144,7 +144,8 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   const limits = { refusals, pool };
   const listeners = scope.own(await Listeners.bind(config, tls.client, logger.child('listener'), limits));
   const transport = await transportClass(deps.transport ?? 'h2');
-  const monitoring = new Monitoring({ config, clock, logger, registry, metrics, transport, pool, refusals });
+  const common = { config, clock, logger, registry, metrics };
+  const monitoring = new Monitoring({ ...common, transport, pool, refusals });
   scope.defer(() => monitoring.stop(0));
   listeners.openToProbes(monitoring.sinks);
 
@@ -157,13 +158,9 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   const tracer = await callTracer(config, logger);
   scope.defer(() => tracer?.stop(0));
   const frontEnd = new FrontEnd({
-    config,
+    ...common,
     member,
     monitoring,
-    clock,
-    logger,
-    registry,
-    metrics,
     transport,
     pool,
     refusals,
@@ -178,15 +175,11 @@ async function openServer(config: ServerConfig, deps: StartParts, scope: Scope):
   collectMemoryMetrics(registry, memory, member, pool);
   periodic.defer(collectWaitMetrics(registry, { member, pool, frontEnd, loop: performance.nodeTiming }));
   monitoring.onSelfCheckRequest = startSelfChecks({
+    ...common,
     scope: periodic,
-    config,
     configFile,
     member,
     backup,
-    clock,
-    logger,
-    registry,
-    metrics,
     names,
     tls: tls.peer,
   });

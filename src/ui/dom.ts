@@ -4,6 +4,7 @@ type Child = Node | string | undefined;
 type Attributes = Readonly<Record<string, string | boolean | undefined>>;
 
 /** `name`: a tag, with classes after dots. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- The caller knows the element of the tag.
 export function el<T extends HTMLElement = HTMLElement>(
   name: string,
   attributes: Attributes = {},

@@ -4,7 +4,7 @@
 const LINE_CHARS_MAX = 64 * 1024 * 1024;
 
 /** Throws when a line is too long, or is no JSON. The stream is let go when the caller stops. */
-export async function* jsonLines(stream: ReadableStream<Uint8Array>): AsyncGenerator<unknown> {
+export async function* jsonLines(stream: ReadableStream<Uint8Array>): AsyncGenerator {
   const reader = stream.getReader();
   const decoder = new TextDecoder();
   let parts: string[] = [];

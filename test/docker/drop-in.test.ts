@@ -12,14 +12,18 @@ const POLL = { timeout: 60_000, interval: 250 };
 async function create(kind: 'volume' | 'network'): Promise<string> {
   const name = `quorate-${randomUUID()}`;
   await docker(kind, 'create', name);
-  onTestFinished(async () => void (await docker(kind, 'rm', name)));
+  onTestFinished(async () => {
+    await docker(kind, 'rm', name);
+  });
   return name;
 }
 
 /** Resolves to the container's name once it serves. */
 async function serve(...args: string[]): Promise<string> {
   const name = `quorate-${randomUUID()}`;
-  onTestFinished(async () => void (await docker('rm', '--force', '--volumes', name)));
+  onTestFinished(async () => {
+    await docker('rm', '--force', '--volumes', name);
+  });
   await docker('run', '--detach', '--name', name, ...args);
   await expect.poll(() => docker('logs', name), POLL).toContain('ready to serve client requests');
   return name;

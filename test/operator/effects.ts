@@ -107,7 +107,10 @@ async function initialized(world: World, { command, before }: Success): Promise<
   );
   if (cluster === undefined || before.clusters.has(cluster))
     return ensure(!founds, 'effect', 'init has created no cluster');
-  if (founds) return void (await requireWrite(world, machine));
+  if (founds) {
+    await requireWrite(world, machine);
+    return;
+  }
   const isListed = world.main.members.some((member) => member.machine === machine);
   const isDialed = isListed && world.holders().some((peer) => peer.isReady && peer.isCutOff === machine.isCutOff);
   const seesBackup =

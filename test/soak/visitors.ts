@@ -54,7 +54,9 @@ const vanishes: Visitor = async ({ pki }, { server }) => {
   }
 };
 
-const probes: Visitor = async (cluster, member) => void (await get(cluster, member, '/readyz'));
+const probes: Visitor = async (cluster, member) => {
+  await get(cluster, member, '/readyz');
+};
 
 export const VISITORS: readonly Visitor[] = [registers, vanishes, probes];
 

@@ -48,7 +48,7 @@ export class ControlPlane {
     const token = randomBytes(16).toString('hex');
     this.#server = { port, token };
     const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-    const key = this.#file('key', privateKey.export({ type: 'pkcs1', format: 'pem' }).toString());
+    const key = this.#file('key', privateKey.export({ type: 'pkcs1', format: 'pem' }));
     this.#file('kubeconfig', {
       'current-context': 'test',
       clusters: [{ name: 'test', cluster: { server: `https://127.0.0.1:${port}`, 'insecure-skip-tls-verify': true } }],

@@ -61,7 +61,10 @@ export class ExchangeMemory implements Holder {
   retain(segment: Uint8Array, lane: Lane): void {
     if (this.#isClosed) return;
     const known = this.#segments.get(segment);
-    if (known !== undefined) return void known.count++;
+    if (known !== undefined) {
+      known.count++;
+      return;
+    }
     this.#segments.set(segment, { lane, count: 1 });
     this.#pool.retain(segment, lane);
   }

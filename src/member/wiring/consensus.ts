@@ -60,16 +60,7 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     state.rejoining !== undefined,
   );
   const leaderless = new LeaderlessLog({ raft, transport, clock, logger: raftLogger, electionMs: config.electionMs });
-  const voteFloorCheck = new VoteFloorCheck({
-    raft,
-    clusterId,
-    contacts: state.contacts,
-    members: () => state.cluster.members(),
-    transport,
-    calls,
-    clock,
-    electionMs: config.electionMs,
-  });
+  const voteFloorCheck = makeVoteFloorCheck(deps, state, { raft, transport, calls });
   if (state.markers.compared === 'lacking') {
     raft.neverLead('lacks-data');
     logger.error(LACKING, { member: memberId.toString(16) });
@@ -140,6 +131,16 @@ export function newRandom({ clock }: MemberDeps, { memberId }: MemberState): See
 export function appliedNow({ applyLoop, membership }: Consensus): AppliedState {
   const { appliedIndex, appliedTerm } = applyLoop;
   return { index: appliedIndex, term: appliedTerm, confState: membership.confState };
+}
+
+function makeVoteFloorCheck(
+  { config, clock }: MemberDeps,
+  state: MemberState,
+  parts: Pick<Consensus, 'raft' | 'transport' | 'calls'>,
+): VoteFloorCheck {
+  const { clusterId, contacts } = state;
+  const members = () => state.cluster.members();
+  return new VoteFloorCheck({ ...parts, clusterId, contacts, members, clock, electionMs: config.electionMs });
 }
 
 function makeMembership(

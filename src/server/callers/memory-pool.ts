@@ -253,7 +253,10 @@ export class MemoryPool implements LaneOwner {
   /** Counts a buffer once, however many streams have it queued, as when one event goes to many watchers. */
   retain(buffer: Sized, lane: Lane): void {
     const known = this.#buffers.get(buffer);
-    if (known !== undefined) return void known.users++;
+    if (known !== undefined) {
+      known.users++;
+      return;
+    }
     const built = this.#built.get(lane);
     built?.resize(Math.max(0, built.bytes - buffer.length));
     this.#buffers.set(buffer, { permit: lane.charge(buffer.length), users: 1 });

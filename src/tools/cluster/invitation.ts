@@ -32,7 +32,8 @@ export async function invite(context: Context, machine: MachineChoice, given: Se
   const choice = mergeSettings(given, installedSettings(layout, installed));
   const settings = completeSettings(choice, `copy it to ${layout.caKey}, or give --ca-key`);
   // An invitation with the wrong key would fail only on the new machine.
-  void new Authority(settings.caCertificates, settings.caKey);
+  // oxlint-disable-next-line no-new -- The constructor checks the key.
+  new Authority(settings.caCertificates, settings.caKey);
   const { endpoints, clusterId } = await locateCluster(context);
   const view = await retry(briefly(context), () => observeQuorum(context.connect(), endpoints, clusterId));
   context.report.warn("the invitation holds the CA's key: it is a permanent root credential");

@@ -175,7 +175,7 @@ function build(number: number, length: number, steps: readonly Step[]): Chain {
     title: `${length} certificates; ${steps.map(([at, title]) => `${at}: ${title}`).join('; ')}`,
     ca: all.trusted.map((draft) => pems.get(draft)).join(''),
     cert: all.sent.map((draft) => pems.get(draft)).join(''),
-    key: String(path[0]!.keys.privateKey.export({ type: 'pkcs8', format: 'pem' })),
+    key: path[0]!.keys.privateKey.export({ type: 'pkcs8', format: 'pem' }),
   };
 }
 

@@ -102,7 +102,7 @@ export const rollingRestart: Fault = {
       note(`SIGTERM ${member.name}`);
       member.server.signal('SIGTERM');
       const stopped = await Promise.race([member.server.exited().then(() => true), sleep(STOP_MS, false)]);
-      if (stopped === false) throw new Error(`${member.name} has not exited ${STOP_MS} ms after SIGTERM`);
+      if (!stopped) throw new Error(`${member.name} has not exited ${STOP_MS} ms after SIGTERM`);
       await cluster.restart(member);
       await cluster.leader();
     }

@@ -94,7 +94,9 @@ async function survive(machine: Machine, cuts: number): Promise<void> {
     const arm = (phase: keyof typeof POINTS_MAX): void =>
       writeFileSync(powerSwitch, Buffer.alloc(1 + draw(phase, POINTS_MAX[phase])));
     const writer = new Writer(`${cut}/`, () => members.map(({ client }) => client)).start();
-    onTestFinished(async () => void (await writer.stop()));
+    onTestFinished(async () => {
+      await writer.stop();
+    });
     writers.push(writer);
     await until('writes are acknowledged', () => Promise.resolve(writer.acknowledged.length >= 20));
     if (cut % 5 > 0) {

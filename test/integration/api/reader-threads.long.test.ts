@@ -68,7 +68,10 @@ const ALL = toQuery(modelQuery('/', '0'));
 /** The first range only starts a thread. */
 async function readyThread(): Promise<void> {
   for (let read = begin(); ; read = begin()) {
-    if (read !== undefined) return void (await finish(read));
+    if (read !== undefined) {
+      await finish(read);
+      return;
+    }
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
 }

@@ -55,7 +55,7 @@ async function startEtcdCluster() {
     return join(work, name);
   };
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-  const caKey = privateKey.export({ type: 'pkcs1', format: 'pem' }).toString();
+  const caKey = privateKey.export({ type: 'pkcs1', format: 'pem' });
   const authority = await Authority.create('etcd-ca', caKey);
   const key = newKey();
   const cert = await authority.issue({ commonName: 'etcd', hosts: ['127.0.0.1'], usages: ['server', 'client'] }, key);
@@ -88,7 +88,9 @@ async function startEtcdCluster() {
       stdio: 'ignore',
     });
     const exited = once(etcd, 'exit');
-    onTestFinished(async () => void (etcd.kill('SIGKILL') && (await exited)));
+    onTestFinished(async () => {
+      if (etcd.kill('SIGKILL')) await exited;
+    });
   }
   const machines = ['q1', 'q2', 'q3'].map((name) => new FolderMachine(work, name));
   const endpoints = members.map(({ client }) => client);

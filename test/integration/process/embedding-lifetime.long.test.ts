@@ -132,7 +132,9 @@ async function occupy(port: number): Promise<() => Promise<unknown>> {
   const other = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => other.listen(port, '127.0.0.1', resolve));
   const free = (): Promise<unknown> => new Promise((resolve) => other.close(resolve));
-  onTestFinished(async () => void (await free()));
+  onTestFinished(async () => {
+    await free();
+  });
   return free;
 }
 

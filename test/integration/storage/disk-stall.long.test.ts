@@ -241,7 +241,9 @@ async function untilMarkersWritten({ members }: TestCluster): Promise<void> {
 
 function write(context: TestContext, prefix: string, members: readonly ClusterMember[]): Writer {
   const writer = new Writer(prefix, () => members.map(({ client }) => client)).start();
-  context.onTestFinished(async () => void (await writer.stop()));
+  context.onTestFinished(async () => {
+    await writer.stop();
+  });
   return writer;
 }
 

@@ -22,6 +22,7 @@ function documents(path: string): unknown[] {
   });
 }
 
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- The caller knows the kind of the manifest.
 function theOnly<T>(path: string): T {
   const [document, ...more] = documents(path);
   expect(more, path).toEqual([]);

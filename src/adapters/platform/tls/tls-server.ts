@@ -86,7 +86,8 @@ export function createTlsServer(options: TlsServerOptions): net.Server {
   });
   return net.createServer({ noDelay: true }, (socket) => {
     // Reading remoteAddress caches it, so that it is still available after the socket has closed.
-    void socket.remoteAddress;
+    // oxlint-disable-next-line no-unused-expressions
+    socket.remoteAddress;
     gate.accept(socket);
   });
 }

@@ -1,4 +1,5 @@
 /** One client's HTTP/2 connection: frame handling, streams and flow control (RFC 9113). */
+// oxlint-disable max-lines -- The handlers of all frame types share the connection's private state.
 
 import type { Socket } from 'node:net';
 import { Code } from '#core/base/etcd-error.ts';

@@ -294,7 +294,9 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
         fail: (error) => this.#fail(error),
         changed: () => this.#account(),
         reserve: (bytes) => this.#beginUpload(bytes),
-        inflated: () => void (this.#events === undefined && this.#admit()),
+        inflated: () => {
+          if (this.#events === undefined) this.#admit();
+        },
       },
       this.#headers.grpcEncoding,
       this.#owner.maxReceiveBytes,

@@ -183,6 +183,7 @@ export async function readInvitation(path: string): Promise<Invitation> {
     content = path === '-' ? await readStream(process.stdin) : readFileSync(path);
   } catch (error) {
     // The argument is not quoted, because it may be the invitation itself.
+    // oxlint-disable-next-line preserve-caught-error -- The cause quotes it too.
     throw new Error(`cannot read the invitation (${String(codeOf(error))}): give a file, or - for standard input`);
   }
   return parseInvitation(textOf('the invitation', content));

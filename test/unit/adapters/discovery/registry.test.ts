@@ -67,7 +67,7 @@ class MemoryRegistry {
         await promise;
         this.#watchers.delete(notify);
       },
-      close: () => void this.open--,
+      close: () => this.open--,
     };
   }
 }

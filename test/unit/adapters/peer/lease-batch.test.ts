@@ -110,7 +110,10 @@ test('batching is tried again after a minute on a member that did not support it
   let offers = 0;
   const batcher = new LeaseBatcher({
     clock,
-    sendBatch: () => Promise.resolve(void offers++),
+    sendBatch: () => {
+      offers++;
+      return Promise.resolve(undefined);
+    },
     sendOne: (ID) => Promise.resolve({ TTL: Number(ID), grantedTTL: 1 }),
   });
   const sendTwo = async () => {

@@ -129,7 +129,9 @@ describe.each(Object.entries(START_STATES))('%s', (_name, row) => {
       let steps = 0;
       const logger: Logger = {
         ...silentLogger,
-        debug: (message) => void (message === 'start step' && steps++ === at && start.scope.abort(REASON)),
+        debug: (message) => {
+          if (message === 'start step' && steps++ === at) start.scope.abort(REASON);
+        },
       };
       // A last step that waits for nothing completes. The scope then closes what it has opened.
       const state = await start.open({ logger }).catch((error: unknown) => expect(error, step).toBe(REASON));

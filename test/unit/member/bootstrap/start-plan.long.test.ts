@@ -73,7 +73,9 @@ describe.each(Object.entries(START_STATES))('a start from the directory state "%
     const steps: unknown[] = [];
     const logger: Logger = {
       ...silentLogger,
-      debug: (message, fields) => void (message === 'start step' && steps.push(fields?.['step'])),
+      debug: (message, fields) => {
+        if (message === 'start step') steps.push(fields?.['step']);
+      },
     };
     const outcome = await outcomeOf(open(await prepare(row), row, logger));
     expect(outcome).toEqual(row.refusal === undefined ? expect.any(Object) : expect.stringMatching(row.refusal));

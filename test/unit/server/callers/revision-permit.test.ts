@@ -48,7 +48,7 @@ test.for(['a delete', 'the end of a lease'])(
     const resumed = new Watch(rig, { startRevision: revision });
     const relisted = new Watch(rig, { startRevision: revision + 1 });
     await rig.settle();
-    expect([live.seen, resumed.seen]).toEqual(Array(2).fill([{ compactRevision: revision + 1 }]));
+    for (const { seen } of [live, resumed]) expect(seen).toEqual([{ compactRevision: revision + 1 }]);
     expect([plain.seen, narrow.seen]).toEqual([[[HUGE, 0]], [[LARGE, LARGE]]]);
     expect(rig.pool.refusals.count('response-size')).toBe(2);
     expect(rig.pool.longReads.usedBytes).toBe(0);

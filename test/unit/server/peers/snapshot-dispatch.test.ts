@@ -33,7 +33,7 @@ function setUp(durableIndex = Infinity) {
     snapshots: {
       open: async () => {
         await state.opened.promise;
-        const close = (): void => void state.closed++;
+        const close = (): number => state.closed++;
         return {
           sizeBytes: 5,
           version: '3.6.0',

@@ -76,7 +76,7 @@ function setUp(ids: bigint[], contacts: Member[] = [], forcedOut: bigint[] = [])
     },
     isLeader: () => state.isLeader,
     leaveMs: 3000,
-    onRemoved: () => void state.left++,
+    onRemoved: () => state.left++,
     initial: confStateOf(configuration),
     contacts,
     forcedOut: new Set(forcedOut),

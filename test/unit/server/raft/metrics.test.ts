@@ -1,5 +1,6 @@
 /** The counters and timings that server components provide for the metrics. */
 import { describe, expect, it } from 'vitest';
+import type { Command } from '#core/apply/command.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
 import { MeasuredReads, type ReadKind } from '#server/api/measured-reads.ts';
 import { Proposals } from '#server/raft/proposals.ts';
@@ -15,7 +16,7 @@ describe('proposals', () => {
     const proposals = new Proposals(7000);
     const ended: unknown[] = [];
     proposals.onEnded = (...what) => ended.push(what);
-    const put = { kind: 'put' } as never;
+    const put = { kind: 'put' } as Command;
     const outcomes = [1n, 2n, 3n].map((id) => proposals.add(id, put, Number(id) * 100, ENCODED));
     proposals.settle(1n, undefined, undefined);
     // An entry whose application returns an error still counts as applied.

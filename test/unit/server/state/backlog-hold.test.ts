@@ -28,7 +28,7 @@ function setUp(storageLimitBytes = Infinity) {
       }),
     },
     storedIndex: 70,
-    backup: { neededIndex: 7, refresh: () => void state.refreshes++ },
+    backup: { neededIndex: 7, refresh: () => state.refreshes++ },
     isLeader: () => state.isLeader,
   }).start();
   const poll = (backlogBytes: number, spaceBytes: number): Backlog => {

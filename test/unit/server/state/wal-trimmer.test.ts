@@ -10,7 +10,7 @@ function setUp(backedUpIndex: number) {
   const volumes = { shortSegmentBytes: 10, walShortageBytes: -1 };
   new WalTrimmer({
     clock,
-    logger: { ...silentLogger, warn: () => void state.warnings++ },
+    logger: { ...silentLogger, warn: () => state.warnings++ },
     volumes,
     log: {
       limitSegments: () => {},
@@ -24,7 +24,7 @@ function setUp(backedUpIndex: number) {
       trim: (index, bytes, onDeleted) => onDeleted((state.deletedBytes = Math.min(index, state.deletedBytes + bytes))),
     },
     compactor: { awaitsFlush: true, trimmableIndex: 100 },
-    flusher: { flushLater: () => void state.flushes++ },
+    flusher: { flushLater: () => state.flushes++ },
     backedUpIndex: () => backedUpIndex,
   }).start();
   const poll = (...shortages: number[]): typeof state => {

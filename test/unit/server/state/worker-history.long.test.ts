@@ -40,7 +40,7 @@ class Threads {
     const readers = { keysMin: random.below(20) - 1, readHistory: (query: HistoryQuery) => this.#read(query) };
     const logger = { warn: () => this.failures++ };
     const parts = { clock, jobs: { isStopped: false }, logger, readers, store: rig.store };
-    const wake = (): void => void this.wakes++;
+    const wake = (): number => this.wakes++;
     this.history = new WorkerHistory(parts as unknown as WorkerHistoryDeps, wake);
     this.hub = new WatchHub(new WatchSource(rig.store, this.history), HEADERS, OPTIONS, wake);
   }

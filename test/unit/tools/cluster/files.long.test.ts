@@ -97,7 +97,7 @@ test.for(['rsa', 'ed25519'] as const)(
   async (type) => {
     const { privateKey } =
       type === 'rsa' ? generateKeyPairSync(type, { modulusLength: 2048 }) : generateKeyPairSync(type);
-    const authority = await Authority.create('ca', privateKey.export({ type: 'pkcs8', format: 'pem' }).toString());
+    const authority = await Authority.create('ca', privateKey.export({ type: 'pkcs8', format: 'pem' }));
     const first = await Authority.create('earlier', newKey());
     const pem = await first.issue({ commonName: 'a,b', hosts: ['q1', '::1'], usages: ['server'] }, newKey(), DAY_MS);
     const [old, renewed] = certificatesIn(pem + (await authority.renew(pem)));

@@ -49,7 +49,7 @@ describe('FrameParser', () => {
 
   it('stops parsing when the stop callback returns true', () => {
     let seen = 0;
-    const parser = new FrameParser({ frame: () => void seen++ });
+    const parser = new FrameParser({ frame: () => seen++ });
     parser.feed(Buffer.concat([PREFACE, Buffer.alloc(90)]), () => seen >= 3);
     expect(seen).toBe(3);
   });

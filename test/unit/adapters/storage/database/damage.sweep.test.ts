@@ -121,7 +121,7 @@ test('a missing, zeroed, truncated or misplaced block or journal row is detected
 test('rewriting a block does not give a damaged value a valid checksum', async () => {
   const file = await filled();
   const { key, value } = storedRows(file).find((row) => row.table === 'rev')!;
-  await commit(file, (batch) => batch.put('rev', key, value.with(-1, 0xff)));
+  await commit(file, (batch) => batch.put('rev', key, value.with(value.length - 1, 0xff)));
   const database = open(file);
   await commit(database, (batch) => batch.put('rev', bytes('a'), bytes('beside the damaged value')));
   withView(database, (view) => expect(() => view.get('rev', KEYS[0]!)).toThrow('a value has a wrong checksum'));

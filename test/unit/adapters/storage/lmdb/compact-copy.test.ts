@@ -55,7 +55,10 @@ test('the copy has every row and no free page, after a commit in either meta pag
   const parities = new Set<number>();
   const { backend, path } = await fragmented(async (task, signal) => {
     let batches = 0;
-    await copyCompact(task, signal, () => void batches++);
+    await copyCompact(task, signal, () => {
+      batches++;
+      return undefined;
+    });
     parities.add(task.txn % 2);
     expect(batches).toBeLessThanOrEqual(Math.ceil(task.usedBytes / MIB));
     expect(auditPages(task.path)).toMatchObject({ faults: [], free: 0, leaked: 0 });

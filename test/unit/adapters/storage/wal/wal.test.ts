@@ -1,3 +1,4 @@
+// oxlint-disable max-lines -- All cases share one simulated disk and event loop.
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { encodeEntry, type EntryInit } from '#core/gen/raftpb.ts';
 import type { File, FileCreated } from '#core/ports/file-system.ts';
