@@ -73,7 +73,7 @@ function installFor(arch: string): string {
   const names = [...Object.keys(optionalDependencies), `node-linux-${arch}`];
   const dependencies: Record<string, string> = {};
   const locked: Record<string, object> = { '': { dependencies } };
-  for (const name of names.filter((each) => each.includes(`-linux-${arch}`))) {
+  for (const name of names.filter((each) => each.includes(`-linux-${arch}`) && !each.endsWith('-musl'))) {
     const entry = LOCKED[`node_modules/${name}`];
     if (entry?.integrity === undefined) throw new Error(`no lock file has a hash of ${name}`);
     // Here it is not optional, because npm omits an optional package with a wrong hash in silence.

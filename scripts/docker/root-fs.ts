@@ -1,14 +1,16 @@
 /**
  * Assembles the image's file system: `node scripts/docker/root-fs.ts [--sbom] <directory> [drop-in]`. It runs in the
  * Dockerfile's build stage, after the bundle is built. It copies the Node that runs it, the shared libraries of Node and
- * LMDB, env (for the bundle's shebang), the bundle, and the packages outside the bundle.
+ * its add-ons, env (for the bundle's shebang), the bundle, and the packages outside the bundle.
  *
  * --sbom adds the licences and SBOM entries of Node and of Debian's files. The Node of scripts/node must then run it.
  */
 import { chmodSync, mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { loadAddon } from '#adapters/storage/lmdb/native/addon.ts';
+// These load the add-ons, so that sharedLibraries() finds what they need.
+import '#adapters/storage/checksums.ts';
+import '#adapters/storage/lmdb/native/native.ts';
 import nodeOptions from '../node-options.json' with { type: 'json' };
 import { copyFile, copyProgram, describeNode, REPO } from '../release/program-files.ts';
 import { describePackages } from './debian-packages.ts';
@@ -27,7 +29,6 @@ if (target === undefined) throw new Error('usage: root-fs.ts [--sbom] <directory
 const rootFs: string = target;
 const isDropIn = variant === 'drop-in';
 
-loadAddon();
 const systemFiles = [...new Set([ENV, ...sharedLibraries(), ...(isDropIn ? shellFiles() : [])])];
 for (const path of systemFiles) copyFile(realpathSync(path), join(rootFs, path));
 const lib = join(rootFs, 'usr/local/lib/quorate');

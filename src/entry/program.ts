@@ -22,7 +22,7 @@ quorateProgram.startServer = async (options) => {
   return startServer(options);
 };
 
-/** After this, an upgrade may remove the installed files. LMDB's add-on is loaded with the server's modules. */
+/** After this, an upgrade may remove the installed files. The other add-ons are loaded with the server's modules. */
 function openInstalledFiles(): void {
   openParts(PART_FILES);
   loadFileLockAddon();

@@ -47,6 +47,8 @@ const LEVELS: Record<string, number> = {
   entry: 15,
 };
 const PURE_LEVEL_MAX = 4;
+/** What the core may import, because the results depend only on the arguments. */
+const DETERMINISTIC: ReadonlySet<string> = new Set(['denque', 'lru-cache', 'node:zlib']);
 /** Runs in a browser: it shares with the server only the formats of what they exchange. */
 const BROWSER = 'ui';
 const BROWSER_PACKAGES: ReadonlySet<string> = new Set(['uplot']);
@@ -92,7 +94,7 @@ function levelOf(path: string): number {
 
 function sourceFiles(): string[] {
   return readdirSync(SRC, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && entry.name.endsWith('.ts'))
+    .filter((entry) => entry.isFile() && entry.name.endsWith('.ts') && !entry.name.endsWith('.d.ts'))
     .map((entry) => relative(SRC, join(entry.parentPath, entry.name)));
 }
 
@@ -131,8 +133,8 @@ function violation(found: Import): string | undefined {
   const level = levelOf(file);
   const resolved = resolvedTarget(found);
   if (resolved === undefined) {
-    if (level <= PURE_LEVEL_MAX)
-      return `src/${file} imports ${target}: levels 0 to 4 import no package and no node: module`;
+    if (level <= PURE_LEVEL_MAX && !DETERMINISTIC.has(target))
+      return `src/${file} imports ${target}: levels 0 to 4 import only ${[...DETERMINISTIC].join(', ')}`;
     return undefined;
   }
   if (resolved.startsWith('..')) return `src/${file} imports ${target}: outside of src`;

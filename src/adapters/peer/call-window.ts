@@ -3,7 +3,7 @@
  * connection at a time, so the window must cover the round trip. It grows while requests wait, a few connections at a
  * time, because hundreds of TLS handshakes at once would block the event loop.
  */
-import { Queue } from '#core/base/queue.ts';
+import Denque from 'denque';
 import type { Clock } from '#core/ports/clock.ts';
 
 /** Serves 1,600 renewals per second between members 150 ms apart, if the leader takes no batches. */
@@ -13,7 +13,7 @@ const GROWTH_MS = 10;
 
 export class CallWindow {
   readonly #clock: Clock;
-  readonly #waiting = new Queue<() => void>();
+  readonly #waiting = new Denque<() => void>();
   /** Returns to WINDOW_STEP when no request runs. */
   #size = WINDOW_STEP;
   #running = 0;
@@ -44,12 +44,12 @@ export class CallWindow {
   }
 
   #admit(): void {
-    for (; this.#running < this.#size && this.#waiting.size > 0; this.#running++) this.#waiting.shift()?.();
+    for (; this.#running < this.#size && this.#waiting.length > 0; this.#running++) this.#waiting.shift()?.();
     if (this.isIdle) {
       this.#size = WINDOW_STEP;
       this.#cancelGrowth?.();
       this.#cancelGrowth = undefined;
-    } else if (this.#waiting.size > 0 && this.#size < WINDOW_MAX) {
+    } else if (this.#waiting.length > 0 && this.#size < WINDOW_MAX) {
       this.#cancelGrowth ??= this.#growLater();
     }
   }
@@ -60,7 +60,7 @@ export class CallWindow {
       this.#cancelGrowth = undefined;
       // A late timer means that the processor limits the rate, and that more handshakes would lower it.
       const step = this.#clock.monotonicMs() - startMs > 2 * GROWTH_MS ? 1 : WINDOW_STEP;
-      if (this.#waiting.size > 0) this.#size = Math.min(WINDOW_MAX, this.#size + step);
+      if (this.#waiting.length > 0) this.#size = Math.min(WINDOW_MAX, this.#size + step);
       this.#admit();
     });
   }

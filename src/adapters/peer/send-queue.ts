@@ -1,10 +1,10 @@
 /** Messages waiting for one channel to one peer, bounded by count and by size. */
-import { Queue } from '#core/base/queue.ts';
+import Denque from 'denque';
 import type { Message } from '#core/gen/raftpb.ts';
 import { messageSize } from './codec/stream-codec.ts';
 
 export class SendQueue {
-  readonly #messages = new Queue<Message>();
+  readonly #messages = new Denque<Message>();
   readonly #countMax: number;
   readonly #bytesMax: number;
   #bytes = 0;
@@ -15,13 +15,13 @@ export class SendQueue {
   }
 
   get size(): number {
-    return this.#messages.size;
+    return this.#messages.length;
   }
 
   /** Returns false if the queue is full. An empty queue accepts a message of any size. */
   push(message: Message): boolean {
     const bytes = this.#bytes + messageSize(message);
-    const isFull = this.#messages.size >= this.#countMax || (bytes > this.#bytesMax && this.#messages.size > 0);
+    const isFull = this.#messages.length >= this.#countMax || (bytes > this.#bytesMax && this.#messages.length > 0);
     if (isFull) return false;
     this.#messages.push(message);
     this.#bytes = bytes;
@@ -38,7 +38,7 @@ export class SendQueue {
   take(bytesMax: number): { messages: Message[]; bytes: number } {
     const messages: Message[] = [];
     let bytes = 0;
-    for (let next = this.#messages.peek(); next !== undefined; next = this.#messages.peek()) {
+    for (let next = this.#messages.peekFront(); next !== undefined; next = this.#messages.peekFront()) {
       const size = messageSize(next);
       if (messages.length > 0 && bytes + size > bytesMax) break;
       bytes += size;

@@ -5,12 +5,11 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { availableParallelism } from 'node:os';
+import { LRUCache } from 'lru-cache';
 import { hashSync } from 'bcryptjs';
 import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
-import { utf8Length } from '#core/base/utf8.ts';
 import { FairSemaphore, type Requester } from '#server/callers/fair-semaphore.ts';
 import type { PasswordHasher } from '#server/callers/password-hasher.ts';
-import { RecencyMap } from '#core/base/recency-map.ts';
 import type { BcryptApi } from './bcrypt-worker.ts';
 import { WorkerClient } from './worker-client.ts';
 import { workerUrl } from './worker-url.ts';
@@ -44,8 +43,8 @@ export class BcryptHasher implements PasswordHasher {
   readonly #slots: FairSemaphore;
   readonly #threads = new Set<Thread>();
   readonly #secret = randomBytes(32);
-  readonly #right = new RecencyMap<string, true>(REMEMBERED_MAX);
-  readonly #wrong = new RecencyMap<string, true>(REMEMBERED_MAX);
+  readonly #right = new LRUCache<string, true>({ max: REMEMBERED_MAX });
+  readonly #wrong = new LRUCache<string, true>({ max: REMEMBERED_MAX });
   /** Running checks, which identical requests share. Waiting ones are not shared, so that the queue bounds them all. */
   readonly #checks = new Map<string, Promise<boolean>>();
   #isStopped = false;
@@ -60,7 +59,7 @@ export class BcryptHasher implements PasswordHasher {
   }
 
   async hash(password: string, caller = NO_CALLER): Promise<Uint8Array> {
-    if (utf8Length(password) > PASSWORD_BYTES_MAX) throw passwordTooLong();
+    if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX) throw passwordTooLong();
     const hash = await this.#slots.run(caller, () => this.#compute(password, newSalt(this.#cost)));
     if (hash === undefined) throw new Error('bcrypt refused a salt that was made here');
     return Buffer.from(hash, 'latin1');
@@ -83,8 +82,8 @@ export class BcryptHasher implements PasswordHasher {
   }
 
   #known(key: string): Promise<boolean> | undefined {
-    if (this.#right.use(key)) return Promise.resolve(true);
-    if (this.#wrong.use(key)) return Promise.resolve(false);
+    if (this.#right.get(key)) return Promise.resolve(true);
+    if (this.#wrong.get(key)) return Promise.resolve(false);
     return this.#checks.get(key);
   }
 
@@ -141,7 +140,7 @@ export class BcryptHasher implements PasswordHasher {
 
 /** bcrypt of a password on the calling thread. */
 export function bcryptNow(password: string, cost: number): Uint8Array {
-  if (utf8Length(password) > PASSWORD_BYTES_MAX) throw passwordTooLong();
+  if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX) throw passwordTooLong();
   return Buffer.from(hashSync(password, newSalt(cost)), 'latin1');
 }
 

@@ -3,11 +3,11 @@
  * log.
  */
 import { createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
+import { LRUCache } from 'lru-cache';
 import { jwtVerify, SignJWT } from 'jose';
 import type { AuthInfo } from '#core/auth/auth-info.ts';
 import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import type { Identity, TokenProvider } from '#server/callers/token-provider.ts';
-import { RecencyMap } from '#core/base/recency-map.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { readPrivateKey, readPublicKey } from '../x509/pem.ts';
 
@@ -46,7 +46,7 @@ export class JwtTokens implements TokenProvider {
   readonly #signKey: KeyObject | undefined;
   readonly #verifyKey: KeyObject;
   /** Oldest first. */
-  readonly #remembered = new RecencyMap<string, Valid>(REMEMBERED_MAX);
+  readonly #remembered = new LRUCache<string, Valid>({ max: REMEMBERED_MAX });
 
   /** Throws an Error that says what is wrong with the keys. */
   constructor(options: JwtOptions) {
@@ -72,7 +72,7 @@ export class JwtTokens implements TokenProvider {
 
   /** Returns the auth revision from the token, so a later change to users or roles makes the token outdated. */
   identify(token: string): Identity | Promise<Identity> {
-    const known = this.#remembered.use(token);
+    const known = this.#remembered.get(token);
     if (known === undefined) return this.#verify(token);
     if (known.untilMs > this.#options.wallMs()) return known.info;
     this.#remembered.delete(token);

@@ -2,7 +2,7 @@
 
 import { diskStalled, etcdError, walDeleted, type EtcdError } from '#core/base/etcd-error.ts';
 import { fromBinaryString } from '#core/base/bytes.ts';
-import { utf8IsValid } from '#core/base/utf8.ts';
+import { utf8Decode } from '#core/base/utf8.ts';
 import { AuthService, HealthService, LeaseService, MaintenanceService } from '#core/gen/services.ts';
 import type { AdmissionState, CallEnvironment } from './call-environment.ts';
 import type { Method } from './service-registry.ts';
@@ -60,7 +60,7 @@ export function tokenOf(metadata: RpcMetadata): string | undefined {
 /** `text` has one char per byte. */
 function isUtf8(text: string): boolean {
   for (let i = 0; i < text.length; i++) {
-    if (text.charCodeAt(i) > 0x7f) return utf8IsValid(fromBinaryString(text));
+    if (text.charCodeAt(i) > 0x7f) return utf8Decode(fromBinaryString(text)) !== undefined;
   }
   return true;
 }

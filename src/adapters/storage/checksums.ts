@@ -1,15 +1,14 @@
 /**
  * CRC-32 (the database) and CRC-32C (etcd's formats) on the processor's instructions, which are several times faster
- * than zlib and JavaScript. Each system has a package of @node-rs/crc32, an optional dependency with a ready-made
- * add-on. Without it the results are the same, and slower.
+ * than zlib and JavaScript.
  *
  * Each function continues `crc`, which is 0 at the start.
  */
-import { createRequire } from 'node:module';
 import { crc32 as zlibCrc32 } from 'node:zlib';
 import { crc32cRange as portableCrc32c } from '#core/base/crc32c.ts';
 import type { RunningChecksum } from '#core/mvcc/visitors.ts';
 import { copyInto } from '../buffers/scratch.ts';
+import { requireAddon, SYSTEM } from './require-addon.ts';
 
 /** Below this length, calling the add-on costs more than it saves. */
 export const NATIVE_BYTES_MIN = 512;
@@ -20,36 +19,19 @@ interface Addon {
   crc32c(bytes: Uint8Array, crc: number): number;
 }
 
-const PORTABLE: Addon = {
-  crc32: zlibCrc32,
-  crc32c: (bytes, crc) => portableCrc32c(crc, bytes, 0, bytes.length),
-};
-
-/** Loaded on first use, because that takes a few milliseconds. */
-let addon: Addon | undefined;
-
-/** undefined if the package is not installed, or the system has none. */
-export function loadChecksumAddon(): Addon | undefined {
-  const { platform, arch } = process;
-  const name = `@node-rs/crc32-${platform}-${arch}${platform === 'linux' ? '-gnu' : ''}`;
-  try {
-    return createRequire(import.meta.url)(name) as Addon;
-  } catch {
-    return undefined;
-  }
-}
-
-function fastest(): Addon {
-  return (addon ??= loadChecksumAddon() ?? PORTABLE);
-}
+const addon = requireAddon('@node-rs/crc32', {
+  glibc: `@node-rs/crc32-${SYSTEM}-gnu`,
+  musl: `@node-rs/crc32-${SYSTEM}-musl`,
+  other: `@node-rs/crc32-${SYSTEM}`,
+}) as Addon;
 
 export function crc32(bytes: Uint8Array, crc = 0): number {
-  return bytes.length < NATIVE_BYTES_MIN ? zlibCrc32(bytes, crc) : fastest().crc32(bytes, crc);
+  return bytes.length < NATIVE_BYTES_MIN ? zlibCrc32(bytes, crc) : addon.crc32(bytes, crc);
 }
 
 export function crc32cRange(crc: number, bytes: Uint8Array, start: number, end: number): number {
   if (end - start < NATIVE_BYTES_MIN) return portableCrc32c(crc, bytes, start, end);
-  return fastest().crc32c(bytes.subarray(start, end), crc);
+  return addon.crc32c(bytes.subarray(start, end), crc);
 }
 
 /** A CRC-32C over many short inputs, which it gathers so that they share one call of the add-on. */

@@ -2,7 +2,7 @@
  * Simple tokens. Logins go through the log, so every member knows every token. Each member expires a token that was not
  * used on that member for its TTL. A token survives a restart only if its log entry is replayed.
  */
-import { RecencyMap } from '../base/recency-map.ts';
+import { LRUCache } from 'lru-cache';
 
 export interface SimpleTokensOptions {
   /** Measured from the last use. */
@@ -18,12 +18,13 @@ interface Holder {
 
 export class SimpleTokens {
   readonly #options: SimpleTokensOptions;
-  /** In the order of their deadlines: every use moves a token to the end. */
-  readonly #holders: RecencyMap<string, Holder>;
+  /** The order of last use is also the order of the deadlines. */
+  readonly #holders: LRUCache<string, Holder>;
 
   constructor(options: SimpleTokensOptions) {
     this.#options = options;
-    this.#holders = new RecencyMap(options.tokensMax);
+    // `max` would allocate every slot at once, and `ttl` would read the real clock.
+    this.#holders = new LRUCache({ maxSize: options.tokensMax, sizeCalculation: () => 1 });
   }
 
   get size(): number {
@@ -37,7 +38,7 @@ export class SimpleTokens {
 
   /** Returns the token's user and renews its TTL. undefined for an unknown or expired token. */
   use(token: string, nowMs: number): string | undefined {
-    const holder = this.#holders.use(token);
+    const holder = this.#holders.get(token);
     if (holder === undefined) return undefined;
     if (holder.deadlineMs <= nowMs) {
       this.#holders.delete(token);
@@ -48,7 +49,8 @@ export class SimpleTokens {
   }
 
   invalidateUser(username: string): void {
-    for (const [token, holder] of this.#holders) if (holder.username === username) this.#holders.delete(token);
+    for (const [token, holder] of this.#holders.entries())
+      if (holder.username === username) this.#holders.delete(token);
   }
 
   clear(): void {
@@ -56,7 +58,7 @@ export class SimpleTokens {
   }
 
   #dropExpired(nowMs: number): void {
-    for (const [token, { deadlineMs }] of this.#holders) {
+    for (const [token, { deadlineMs }] of this.#holders.rentries() as Iterable<[string, Holder]>) {
       if (deadlineMs > nowMs) return;
       this.#holders.delete(token);
     }

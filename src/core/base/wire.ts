@@ -8,7 +8,7 @@
  * No encoder writes such input.
  */
 import { EMPTY } from './bytes.ts';
-import { utf8Decode, utf8Length, utf8Write } from './utf8.ts';
+import { utf8Decode, utf8Encode } from './utf8.ts';
 
 /** Malformed or truncated input, or a value the wire format cannot carry. */
 export class WireError extends Error {
@@ -154,7 +154,7 @@ export class WireReader {
     const length = this.length();
     if (length === 0) return '';
     const start = this.pos;
-    const text = utf8Decode(this.buf, start, start + length);
+    const text = utf8Decode(this.buf.subarray(start, start + length));
     if (text === undefined) throw new WireError(`invalid UTF-8 in the string at byte ${start}`);
     this.pos = start + length;
     return text;
@@ -371,11 +371,7 @@ export class WireWriter {
   }
 
   string(tag: number, value: string): void {
-    const length = utf8Length(value);
-    this.reserve(10 + length);
-    this.varint32(tag);
-    this.varint(length);
-    this.pos = utf8Write(value, this.buf, this.pos);
+    this.bytes(tag, utf8Encode(value));
   }
 
   /** Opens a nested message or a packed field. Returns the mark to give to end(). */

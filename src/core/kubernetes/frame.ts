@@ -3,10 +3,10 @@
  * CRC-32C of all other bytes (little endian), and a body. The body is either the object, or its length as a varint and
  * its raw DEFLATE stream.
  */
+import { inflateRawSync } from 'node:zlib';
 import { getUint32LE, toBinaryString } from '../base/bytes.ts';
 import { crc32c } from '../base/crc32c.ts';
-import { inflate } from '../base/inflate.ts';
-import { WireError, WireReader } from '../base/wire.ts';
+import { WireReader } from '../base/wire.ts';
 
 const FRAME_MAGIC = '\0k8s';
 const ALGORITHM_AT = 4;
@@ -17,6 +17,8 @@ const DEFLATE = 1;
 
 /** Several times the largest request that kube-apiserver accepts. */
 const INFLATED_BYTES_MAX = 16 * 1024 ** 2;
+/** What DEFLATE adds to that many bytes if they cannot be compressed. */
+const OVERHEAD_BYTES_MAX = 8 * 1024;
 
 export function isFramed(value: Uint8Array): boolean {
   return value[0] === 0 && toBinaryString(value.subarray(0, ALGORITHM_AT)) === FRAME_MAGIC;
@@ -38,10 +40,12 @@ export function unframed(value: Uint8Array, bytesMax = INFLATED_BYTES_MAX): Uint
 function inflated(body: Uint8Array, bytesMax: number): Uint8Array | undefined {
   try {
     const sizeBytes = new WireReader(body).uint64();
-    const streamAt = body.findIndex((byte) => byte < 0x80) + 1;
-    return sizeBytes <= bytesMax ? inflate(body.subarray(streamAt), sizeBytes) : undefined;
-  } catch (error) {
-    if (error instanceof WireError) return undefined;
-    throw error;
+    const stream = body.subarray(body.findIndex((byte) => byte < 0x80) + 1);
+    // The declared size bounds the memory. The time also depends on the stream, which may consist of empty blocks.
+    if (sizeBytes > bytesMax || stream.length > sizeBytes + OVERHEAD_BYTES_MAX) return undefined;
+    const object = inflateRawSync(stream, { maxOutputLength: Math.max(sizeBytes, 1) });
+    return object.length === sizeBytes ? object : undefined;
+  } catch {
+    return undefined;
   }
 }

@@ -1,5 +1,5 @@
+import Denque from 'denque';
 import { EMPTY, getUint64BE, putUint64BE } from '../base/bytes.ts';
-import { Queue } from '../base/queue.ts';
 
 /** A linearizable read waiting for the leader to prove that it still leads. */
 export interface PendingRead {
@@ -17,7 +17,7 @@ export interface PendingRead {
  * n, this member was still the leader when that round began, so the reads of rounds up to n may be served.
  */
 export class ReadOnly {
-  readonly #queue = new Queue<PendingRead & { round: number }>();
+  readonly #queue = new Denque<PendingRead & { round: number }>();
   /** The last round begun; 0 before the first. */
   #round = 0;
   /** Whether there are reads that no round covers yet. */
@@ -30,7 +30,7 @@ export class ReadOnly {
   }
 
   get size(): number {
-    return this.#queue.size;
+    return this.#queue.length;
   }
 
   /** A new round should begin. */
@@ -55,7 +55,7 @@ export class ReadOnly {
    * repeats it, so a lost heartbeat only delays the reads.
    */
   context(always: boolean): Uint8Array {
-    if (this.#queue.size === 0 && !always) return EMPTY;
+    if (this.#queue.length === 0 && !always) return EMPTY;
     const context = new Uint8Array(8);
     putUint64BE(context, 0, this.#round);
     return context;
@@ -74,7 +74,11 @@ export class ReadOnly {
   /** Removes and returns the reads that `round` confirms. */
   take(round: number): PendingRead[] {
     const confirmed: PendingRead[] = [];
-    for (let read = this.#queue.peek(); read !== undefined && read.round <= round; read = this.#queue.peek()) {
+    for (
+      let read = this.#queue.peekFront();
+      read !== undefined && read.round <= round;
+      read = this.#queue.peekFront()
+    ) {
       confirmed.push(read);
       this.#queue.shift();
     }

@@ -6,8 +6,8 @@
  * Amid many writers, a connection's share of the log may be smaller still. A write that its connection's queue refuses
  * behind other large writes therefore waits for those, and is proposed again. A refused write has not entered the log.
  */
+import Denque from 'denque';
 import { contextCanceled, isEtcdError } from '#core/base/etcd-error.ts';
-import { Queue } from '#core/base/queue.ts';
 import type { Caller } from '../callers/caller.ts';
 import { Lane } from '../callers/lane.ts';
 import { type MemoryPool, REQUEST_COPIES } from '../callers/memory-pool.ts';
@@ -19,7 +19,7 @@ const LARGE_BYTES_MIN = 64 * 1024;
 interface Burst {
   running: number;
   /** Resumes each deferred write, oldest first. */
-  readonly deferred: Queue<() => void>;
+  readonly deferred: Denque<() => void>;
 }
 
 export class LargeWrites {
@@ -71,7 +71,7 @@ export class LargeWrites {
 
   async #runInBurst<T>(caller: Caller, propose: () => Promise<T>): Promise<T> {
     const { connection, deadlineMs = Infinity } = caller;
-    const burst = this.#bursts.get(connection) ?? { running: 0, deferred: new Queue<() => void>() };
+    const burst = this.#bursts.get(connection) ?? { running: 0, deferred: new Denque<() => void>() };
     this.#bursts.set(connection, burst);
     let isFirst = burst.running++ === 0;
     try {

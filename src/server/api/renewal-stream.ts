@@ -3,7 +3,7 @@
  * the renewals of all its leases on one stream. The stream therefore starts them concurrently, and responds in request
  * order, as etcd does.
  */
-import { Queue } from '#core/base/queue.ts';
+import Denque from 'denque';
 import type { LeaseKeepAliveResponseInit } from '#core/gen/rpc.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Caller } from '../callers/caller.ts';
@@ -66,7 +66,7 @@ export class RenewalStream {
   /** In request order. The stream holds one slot for each renewal but the first. */
   readonly #started: Renewal[] = [];
   /** Not empty only while #started is not empty, so the end of a renewal of this stream always starts the next. */
-  readonly #waiting = new Queue<bigint>();
+  readonly #waiting = new Denque<bigint>();
   #hasFailed = false;
 
   constructor(deps: RenewalStreamDeps) {
@@ -76,7 +76,7 @@ export class RenewalStream {
 
   /** A request waits for a slot, so the transport should stop reading. */
   get isSaturated(): boolean {
-    return this.#waiting.size > 0;
+    return this.#waiting.length > 0;
   }
 
   get isIdle(): boolean {
@@ -100,7 +100,7 @@ export class RenewalStream {
 
   #startNext(): boolean {
     if (this.#isOver) this.#waiting.clear();
-    const ID = this.#waiting.peek();
+    const ID = this.#waiting.peekFront();
     if (ID === undefined || (!this.isIdle && !this.#deps.slots.tryAcquire(this.#connection))) return false;
     this.#waiting.shift();
     const renewal: Renewal = { ID, outcome: undefined };

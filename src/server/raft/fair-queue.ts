@@ -4,8 +4,8 @@
  * Times are on the caller's clock, which should stand still while no item can be served. A stall then does not look
  * like overload.
  */
+import Denque from 'denque';
 import { must } from '#core/base/assert.ts';
-import { Queue } from '#core/base/queue.ts';
 
 /** What a connection may send per round. */
 const QUANTUM_BYTES = 16 * 1024;
@@ -26,7 +26,7 @@ interface Queued<T> {
 interface Flow<T> {
   readonly connection: unknown;
   /** Never empty. */
-  readonly items: Queue<Queued<T>>;
+  readonly items: Denque<Queued<T>>;
   bytes: number;
   /** What the connection may still send in this round. */
   deficitBytes: number;
@@ -37,7 +37,7 @@ interface Flow<T> {
 export class FairQueue<T extends { readonly sizeBytes: number; readonly sinceMs: number }> {
   readonly #flows = new Map<unknown, Flow<T>>();
   /** The same flows, in the order of service. */
-  readonly #round = new Queue<Flow<T>>();
+  readonly #round = new Denque<Flow<T>>();
   readonly #costOf: (item: T) => number;
   #size = 0;
   /** The cost of all items served so far, except early ones: they would keep each other early, and starve cheap ones. */
@@ -59,7 +59,7 @@ export class FairQueue<T extends { readonly sizeBytes: number; readonly sinceMs:
   push(connection: unknown, item: T): void {
     let flow = this.#flows.get(connection);
     if (flow === undefined) {
-      flow = { connection, items: new Queue(), bytes: 0, deficitBytes: QUANTUM_BYTES, sentAtBytes: this.#sentBytes };
+      flow = { connection, items: new Denque(), bytes: 0, deficitBytes: QUANTUM_BYTES, sentAtBytes: this.#sentBytes };
       this.#flows.set(connection, flow);
       this.#round.push(flow);
     }
@@ -69,7 +69,7 @@ export class FairQueue<T extends { readonly sizeBytes: number; readonly sinceMs:
   }
 
   shift(): T | undefined {
-    for (let flow = this.#round.peek(); flow !== undefined; flow = this.#round.peek()) {
+    for (let flow = this.#round.peekFront(); flow !== undefined; flow = this.#round.peekFront()) {
       const { item } = oldestOf(flow);
       const costBytes = this.#costOf(item);
       const isDue = costBytes <= flow.deficitBytes;
@@ -78,7 +78,7 @@ export class FairQueue<T extends { readonly sizeBytes: number; readonly sinceMs:
         if (isDue) this.#sentBytes += costBytes;
         flow.sentAtBytes = this.#sentBytes;
         this.#removeOldest(flow);
-        if (flow.items.size === 0) this.#round.shift();
+        if (flow.items.length === 0) this.#round.shift();
         return item;
       }
       flow.deficitBytes += QUANTUM_BYTES;
@@ -102,10 +102,10 @@ export class FairQueue<T extends { readonly sizeBytes: number; readonly sinceMs:
 
   /** Removes items from the front of each queue as long as `isStale` returns true. */
   dropWhile(isStale: (item: T) => boolean): void {
-    for (let left = this.#round.size; left > 0; left--) {
+    for (let left = this.#round.length; left > 0; left--) {
       const flow = must(this.#round.shift(), 'flow');
-      while (flow.items.size > 0 && isStale(oldestOf(flow).item)) this.#removeOldest(flow);
-      if (flow.items.size > 0) this.#round.push(flow);
+      while (flow.items.length > 0 && isStale(oldestOf(flow).item)) this.#removeOldest(flow);
+      if (flow.items.length > 0) this.#round.push(flow);
     }
   }
 
@@ -113,10 +113,10 @@ export class FairQueue<T extends { readonly sizeBytes: number; readonly sinceMs:
     flow.bytes -= oldestOf(flow).item.sizeBytes;
     flow.items.shift();
     this.#size--;
-    if (flow.items.size === 0) this.#flows.delete(flow.connection);
+    if (flow.items.length === 0) this.#flows.delete(flow.connection);
   }
 }
 
 function oldestOf<T>({ items }: Flow<T>): Queued<T> {
-  return must(items.peek(), 'oldest item of a flow');
+  return must(items.peekFront(), 'oldest item of a flow');
 }

@@ -1,5 +1,5 @@
 /** Holds back the messages that must not leave before everything up to their Ready is durable (raft/types.ts, Ready). */
-import { Queue } from '#core/base/queue.ts';
+import Denque from 'denque';
 import type { Message } from '#core/gen/raftpb.ts';
 
 interface Held {
@@ -10,7 +10,7 @@ interface Held {
 export class Outbox {
   readonly #send: (messages: readonly Message[]) => void;
   /** In Ready order. The head of the queue is never durable. */
-  readonly #held = new Queue<Held>();
+  readonly #held = new Denque<Held>();
 
   constructor(send: (messages: readonly Message[]) => void) {
     this.#send = send;
@@ -19,7 +19,7 @@ export class Outbox {
   /** Sends the messages of a Ready without a write, as soon as all earlier Readys are durable. */
   follow(messages: readonly Message[]): void {
     if (messages.length === 0) return;
-    if (this.#held.size === 0) this.#send(messages);
+    if (this.#held.length === 0) this.#send(messages);
     else this.#held.push({ messages, isDurable: true });
   }
 
@@ -34,7 +34,7 @@ export class Outbox {
   }
 
   #release(): void {
-    for (let first = this.#held.peek(); first?.isDurable === true; first = this.#held.peek()) {
+    for (let first = this.#held.peekFront(); first?.isDurable === true; first = this.#held.peekFront()) {
       this.#held.shift();
       if (first.messages.length > 0) this.#send(first.messages);
     }

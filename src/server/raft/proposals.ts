@@ -1,7 +1,7 @@
 /** Proposals of this member that wait for their entry to be applied. */
+import Denque from 'denque';
 import { assert, must } from '#core/base/assert.ts';
 import { Code, contextCanceled, EtcdError, etcdError } from '#core/base/etcd-error.ts';
-import { Queue } from '#core/base/queue.ts';
 import type { AnyResponse } from '#core/apply/applier.ts';
 import type { Command } from '#core/apply/command.ts';
 import { ANY_RESPONSE, NO_RESPONSE, type ResponseMemory } from '#core/apply/response-memory.ts';
@@ -69,7 +69,7 @@ export class Proposals {
    * In proposal order. This is also deadline order, because all proposals have the same timeout, and log order
    * unless the member is overloaded.
    */
-  readonly #queue = new Queue<Slot>();
+  readonly #queue = new Denque<Slot>();
   #bytes = 0;
   #failures = 0;
   #endedOffset = 0;
@@ -93,7 +93,7 @@ export class Proposals {
 
   /** The length of the deadline queue: pending proposals, plus settled ones that have not been removed yet. */
   get deadlines(): number {
-    return this.#queue.size;
+    return this.#queue.length;
   }
 
   /** The number of proposals that timed out or were dropped. */
@@ -209,7 +209,7 @@ export class Proposals {
    * after a restart with the clock set back, an entry of the previous run can have the same ID.
    */
   entryOf(data: Uint8Array): ReadEntry | undefined {
-    for (let first = this.#queue.peek(); first !== undefined; first = this.#queue.peek()) {
+    for (let first = this.#queue.peekFront(); first !== undefined; first = this.#queue.peekFront()) {
       const { waiting } = first;
       if (waiting !== undefined) return waiting.data === data && waiting.header !== undefined ? waiting : undefined;
       this.#queue.shift();
@@ -259,7 +259,7 @@ export class Proposals {
    */
   expire(nowMs: number, timeoutError: (startMs: number) => EtcdError = plainTimeout): number {
     let expired = 0;
-    for (let next = this.#queue.peek(); next !== undefined; next = this.#queue.peek()) {
+    for (let next = this.#queue.peekFront(); next !== undefined; next = this.#queue.peekFront()) {
       const isWaiting = next.waiting !== undefined;
       if (isWaiting && next.startMs + this.timeoutMs > nowMs) break;
       this.#queue.shift();

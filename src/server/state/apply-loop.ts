@@ -1,7 +1,7 @@
 /** Applies committed entries in order, in time slices, and settles their proposals. */
+import Denque from 'denque';
 import { assert } from '#core/base/assert.ts';
 import type { EtcdError } from '#core/base/etcd-error.ts';
-import { Queue } from '#core/base/queue.ts';
 import type { AnyResponse, ApplyResult, EntryJob } from '#core/apply/applier.ts';
 import type { EntryOrigin } from '#core/apply/auth-command.ts';
 import type { Command } from '#core/apply/command.ts';
@@ -99,7 +99,7 @@ export class ApplyLoop {
   readonly #time: TimeBudget;
   /** Undefined before the start. */
   #handler: EntryHandler | undefined;
-  readonly #entries = new Queue<Entry>();
+  readonly #entries = new Denque<Entry>();
   /** In the order of their indexes. */
   readonly #waiters: IndexWaiter[] = [];
   #appliedIndex: number;
@@ -134,7 +134,7 @@ export class ApplyLoop {
   }
 
   get backlog(): number {
-    return this.#entries.size + (this.#large === undefined ? 0 : 1);
+    return this.#entries.length + (this.#large === undefined ? 0 : 1);
   }
 
   /** Whether entries wait for a flush or a prefetch, and not for the next slice. */
@@ -263,7 +263,7 @@ export class ApplyLoop {
   }
 
   #hasReadyEntry(): boolean {
-    const next = this.#entries.peek();
+    const next = this.#entries.peekFront();
     return next !== undefined && this.#handler?.prefetcher?.mustWait(next) !== true;
   }
 

@@ -4,8 +4,8 @@
  *
  * A prefetch returns no data, and applying reads afresh. Its failure or timeout therefore costs only time.
  */
+import Denque from 'denque';
 import { EMPTY, equalBytes } from '#core/base/bytes.ts';
-import { Queue } from '#core/base/queue.ts';
 import { EntryType, type Entry } from '#core/gen/raftpb.ts';
 import type { TxnRequest } from '#core/gen/rpc.ts';
 import type { Clock } from '#core/ports/clock.ts';
@@ -22,7 +22,8 @@ export class Prefetcher {
   readonly #clock: Clock;
   readonly #onReady: () => void;
   /** The entries after the running batch. */
-  readonly #entries = new Queue<Entry>();
+  /** Replaced instead of cleared, because clear() allocates the queue's largest capacity again. */
+  #entries = new Denque<Entry>();
   /** late: the running batch has timed out, and no entry waits until it ends. */
   #state: 'idle' | 'reading' | 'late' = 'idle';
   /** The first index of the running batch. */
@@ -49,14 +50,17 @@ export class Prefetcher {
 
   #beginBatch(): void {
     const keys: Uint8Array[] = [];
-    this.#fromIndex = this.#entries.peek()?.index ?? 0;
-    while (keys.length < BATCH_KEYS && this.#entries.size > 0) addEntryKeys(this.#entries.shift() as Entry, keys);
+    this.#fromIndex = this.#entries.peekFront()?.index ?? 0;
+    while (keys.length < BATCH_KEYS && this.#entries.length > 0) addEntryKeys(this.#entries.shift() as Entry, keys);
     const reading = keys.length === 0 ? undefined : this.#worker.prefetch(keys);
     this.#state = reading === undefined ? 'idle' : 'reading';
-    if (reading === undefined) return this.#entries.clear();
+    if (reading === undefined) {
+      this.#entries = new Denque();
+      return;
+    }
     const cancel = this.#clock.after(TIMEOUT_MS, () => {
       this.#state = 'late';
-      this.#entries.clear();
+      this.#entries = new Denque();
       this.#onReady();
     });
     void reading.then(() => {

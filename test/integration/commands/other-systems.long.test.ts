@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { GLIBC_MIN } from '#adapters/storage/lmdb/native/addon.ts';
+import { GLIBC_MIN } from '#adapters/storage/require-addon.ts';
 import nodeEnvironment from '../../../scripts/node-environment.json' with { type: 'json' };
 import { lacks, LINUX } from '../../support/needs.ts';
 

@@ -1,6 +1,6 @@
 /** One direction of a simulated link, which carries the bytes of TCP connections under a LinkCondition. */
 import type { Socket } from 'node:net';
-import { Queue } from '#core/base/queue.ts';
+import Denque from 'denque';
 import type { Random } from '#core/base/random.ts';
 
 export interface LinkCondition {
@@ -94,7 +94,7 @@ export class Pipe {
   readonly #source: Socket;
   readonly #sink: Socket;
   readonly #gone: () => void;
-  readonly #chunks = new Queue<Chunk>();
+  readonly #chunks = new Denque<Chunk>();
   #heldBytes = 0;
   /** When the last chunk has left the sender. The link's delay follows, and overlaps with later chunks. */
   #sentMs: number;
@@ -131,7 +131,7 @@ export class Pipe {
   /** A full window would otherwise keep a slow link's rate for minutes after the fault. */
   sendQueued(): void {
     this.#sentMs = Math.min(this.#sentMs, performance.now());
-    for (let left = this.#chunks.size; left > 0; left--) {
+    for (let left = this.#chunks.length; left > 0; left--) {
       const { dueMs, content } = this.#chunks.shift() as Chunk;
       this.#chunks.push({ dueMs: Math.min(dueMs, this.#sentMs + this.#flow.delayMs), content });
     }
@@ -158,7 +158,7 @@ export class Pipe {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     for (;;) {
-      const chunk = this.#chunks.peek();
+      const chunk = this.#chunks.peekFront();
       if (chunk === undefined || this.#flow.blocked || this.#draining) return;
       const waitMs = chunk.dueMs - performance.now();
       if (waitMs > 0) {

@@ -2,7 +2,7 @@
  * Shares one time slice per event-loop iteration among all responses that are being printed. With a piece for each, a
  * crowd would lengthen the iterations until a follower could not keep up with its leader.
  */
-import { Queue } from '#core/base/queue.ts';
+import Denque from 'denque';
 
 /** Within these bounds, a slice lasts as long as its responses have waited for other work. */
 const SLICE_MS_MIN = 2;
@@ -12,7 +12,7 @@ const SHARE_MS = 1;
 const RESUMED_MAX = 16;
 
 export class PrintSlices {
-  readonly #waiting = new Queue<() => void>();
+  readonly #waiting = new Denque<() => void>();
   /** Undefined while no response prints. Otherwise the next slice is scheduled. */
   #endMs: number | undefined;
   #resumedMs = 0;
@@ -21,7 +21,7 @@ export class PrintSlices {
   isSpent(): boolean {
     const nowMs = performance.now();
     if (this.#endMs !== undefined)
-      return nowMs > this.#endMs || (this.#waiting.size > 0 && nowMs > this.#resumedMs + SHARE_MS);
+      return nowMs > this.#endMs || (this.#waiting.length > 0 && nowMs > this.#resumedMs + SHARE_MS);
     this.#endMs = nowMs + SLICE_MS_MIN;
     this.#schedule();
     return false;
@@ -35,7 +35,7 @@ export class PrintSlices {
   /** Node runs promise callbacks between two immediates, so each response has stopped before the next one resumes. */
   #schedule(): void {
     setImmediate(() => this.#begin());
-    for (let i = 1; i < Math.min(this.#waiting.size, RESUMED_MAX); i++)
+    for (let i = 1; i < Math.min(this.#waiting.length, RESUMED_MAX); i++)
       setImmediate(() => this.#resume(performance.now()));
   }
 
@@ -43,7 +43,7 @@ export class PrintSlices {
     const nowMs = performance.now();
     const waitedMs = nowMs - (this.#endMs ?? nowMs);
     this.#endMs = undefined;
-    if (this.#waiting.size === 0) return;
+    if (this.#waiting.length === 0) return;
     this.#endMs = nowMs + Math.min(Math.max(waitedMs, SLICE_MS_MIN), SLICE_MS_MAX);
     this.#schedule();
     this.#resume(nowMs);

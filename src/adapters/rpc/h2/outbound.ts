@@ -1,8 +1,8 @@
 /** A stream's send queue for DATA frames: length-prefixed gRPC messages, or a raw HTTP body. */
 
+import Denque from 'denque';
 import { must } from '#core/base/assert.ts';
 import { FramedBlock, GAP_BYTES, PAYLOAD_BYTES, STRIDE_BYTES } from '#core/base/framed-block.ts';
-import { Queue } from '#core/base/queue.ts';
 import { FREED_BYTES_MIN } from '#core/base/shared-memory.ts';
 import type { OwedVisitor } from '#server/callers/evictor.ts';
 import type { Lane } from '#server/callers/lane.ts';
@@ -17,7 +17,7 @@ import { type FrameWriter, MESSAGE_PREFIX_BYTES, putMessagePrefix } from './fram
 const COPIED_BYTES_MAX = 4096;
 
 export class Outbound {
-  readonly #segments = new Queue<Uint8Array | FramedBlock>();
+  readonly #segments = new Denque<Uint8Array | FramedBlock>();
   /** Bytes of the first segment that are already written. */
   #offset = 0;
   #bytes = 0;
@@ -28,7 +28,7 @@ export class Outbound {
   #own: Map<Uint8Array, ArrayBufferLike> | undefined;
   readonly #pool: MemoryPool;
   /** The large segments, in order. The pool counts each in full until its last byte is written. */
-  readonly #retained = new Queue<{ readonly segment: Uint8Array | FramedBlock; readonly lane: Lane }>();
+  readonly #retained = new Denque<{ readonly segment: Uint8Array | FramedBlock; readonly lane: Lane }>();
   /** Their sizes by lane, and their unsent bytes. */
   readonly #owed = new Map<Lane, number>();
   #retainedBytes = 0;
@@ -47,7 +47,7 @@ export class Outbound {
   }
 
   get segments(): number {
-    return this.#segments.size;
+    return this.#segments.length;
   }
 
   get bytes(): number {
@@ -59,7 +59,7 @@ export class Outbound {
    * later frames can be written zero-copy.
    */
   get frameBytes(): number {
-    const first = this.#segments.peek();
+    const first = this.#segments.peekFront();
     if (!(first instanceof FramedBlock)) return this.#bytes;
     return Math.min(PAYLOAD_BYTES - (this.#offset % PAYLOAD_BYTES), first.length - this.#offset);
   }
@@ -122,7 +122,7 @@ export class Outbound {
     windowBytes: number,
     writer: Pick<FrameWriter, 'blockBytesMax' | 'writeBlock' | 'freeAfterWrite'>,
   ): number {
-    const block = this.#segments.peek();
+    const block = this.#segments.peekFront();
     if (!(block instanceof FramedBlock) || block.isInFlight || this.#offset % PAYLOAD_BYTES !== 0) return 0;
     const bytesMax = Math.min(windowBytes, writer.blockBytesMax);
     const rest = block.length - this.#offset;
@@ -137,7 +137,7 @@ export class Outbound {
   /** Moves the next `bytes` bytes, which must be queued, into the DATA frame that `writer` has begun. */
   take(bytes: number, writer: Pick<FrameWriter, 'writeOwned' | 'copy' | 'freeAfterWrite'>): void {
     for (let left = bytes; left > 0;) {
-      const first = this.#segments.peek() as Uint8Array | FramedBlock;
+      const first = this.#segments.peekFront() as Uint8Array | FramedBlock;
       const isBlock = first instanceof FramedBlock;
       const segment = isBlock ? (first.segments[Math.floor(this.#offset / PAYLOAD_BYTES)] as Uint8Array) : first;
       const from = isBlock ? this.#offset % PAYLOAD_BYTES : this.#offset;
@@ -155,7 +155,7 @@ export class Outbound {
   #pass(first: Uint8Array | FramedBlock, bytes: number, writer: Pick<FrameWriter, 'freeAfterWrite'>): void {
     this.#bytes -= bytes;
     this.#offset += bytes;
-    const isRetained = first === this.#retained.peek()?.segment;
+    const isRetained = first === this.#retained.peekFront()?.segment;
     if (isRetained) this.#retainedBytes -= bytes;
     if (this.#offset < first.length) return;
     if (isRetained) this.#releaseOldest();
@@ -172,7 +172,7 @@ export class Outbound {
   }
 
   clear(): void {
-    while (this.#retained.size > 0) this.#releaseOldest();
+    while (this.#retained.length > 0) this.#releaseOldest();
     this.#retainedBytes = 0;
     this.#segments.clear();
     this.#own = undefined;

@@ -3,7 +3,7 @@
  * each. A stream may write many frames at once if no other stream is waiting.
  */
 
-import { Queue } from '#core/base/queue.ts';
+import Denque from 'denque';
 import { READ_BYTES_MAX } from '#server/callers/memory-pool.ts';
 import { WINDOW_DEFAULT } from './protocol.ts';
 
@@ -31,7 +31,7 @@ export class SendScheduler {
   window = WINDOW_DEFAULT;
   /** Whether the latest pump() that wrote anything served a bidirectional stream. */
   isStreaming = false;
-  readonly #ready = new Queue<QueuedSender>();
+  readonly #ready = new Denque<QueuedSender>();
   readonly #touched: QueuedSender[] = [];
   #long: QueuedSender | undefined;
 
@@ -41,17 +41,17 @@ export class SendScheduler {
   }
 
   get hasReady(): boolean {
-    return this.#ready.size > 0;
+    return this.#ready.length > 0;
   }
 
   /** Backlog of the next stream in the queue. */
   get nextBytes(): number {
-    return this.#ready.peek()?.backlogBytes ?? 0;
+    return this.#ready.peekFront()?.backlogBytes ?? 0;
   }
 
   /** Estimates the backlog of all queued streams from that of the next one. */
   get estimatedBytes(): number {
-    return this.nextBytes * this.#ready.size;
+    return this.nextBytes * this.#ready.length;
   }
 
   add(sender: QueuedSender): void {

@@ -12,8 +12,6 @@ describe('a configuration file is decoded identically from', () => {
     ['UTF-8 with a byte-order mark', Buffer.from(`\ufeff${TEXT}`)],
     ['UTF-16', Buffer.concat([Buffer.of(0xff, 0xfe), UTF16LE])],
     ['UTF-16, big endian', Buffer.concat([Buffer.of(0xfe, 0xff), UTF16BE])],
-    ['UTF-16 without a byte-order mark', UTF16LE],
-    ['UTF-16, big endian without a byte-order mark', UTF16BE],
     ['text with CRLF line endings', Buffer.from(TEXT.replaceAll('\n', '\r\n'))],
     ['text with CR line endings', Buffer.from(TEXT.replaceAll('\n', '\r'))],
   ])('%s', (_, bytes) => {
@@ -23,13 +21,20 @@ describe('a configuration file is decoded identically from', () => {
   });
 });
 
-test('a file in a legacy code page is rejected, with the line number', () => {
-  const bytes = Buffer.from('data-dir: /data\rname: "jos\u00e9"\r', 'latin1');
+test.each<[string, Uint8Array, string]>([
+  ['a legacy code page', Buffer.from('name: "jos\u00e9"\n', 'latin1'), 'it is not valid UTF-8'],
+  ['truncated UTF-16', Buffer.of(0xff, 0xfe, 0x61), 'it is not valid UTF-16LE'],
+  ['UTF-16 without a byte-order mark', Buffer.from('name: a\n', 'utf16le'), 'it holds a NUL character'],
+  ['UTF-32', Buffer.of(0xff, 0xfe, 0, 0, 0x61, 0, 0, 0), 'it holds a NUL character'],
+])('a file in %s is refused with the cause', (_, bytes, cause) => {
   expect(parseCommandLine(['--config-file=x'], {}, () => bytes)).toEqual({
     kind: 'error',
-    line: '--config-file x: line 2 is not UTF-8, but perhaps of a Windows code page; save the file as UTF-8',
+    line: expect.stringMatching(`^--config-file x: ${cause}.*; save the file as UTF-8$`),
     exitCode: 1,
   });
-  expect(() => decodeText(Buffer.of(0xff, 0xfe, 0x00))).toThrow('not valid UTF-16LE');
+});
+
+test('an empty file and a literal U+FFFD are valid', () => {
   expect(decodeText(new Uint8Array(0))).toBe('');
+  expect(decodeText(Buffer.from('# \ufffd'))).toBe('# \ufffd');
 });

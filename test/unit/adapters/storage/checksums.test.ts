@@ -1,13 +1,13 @@
 import { crc32 as zlibCrc32 } from 'node:zlib';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { crc32cRange as portableCrc32c } from '#core/base/crc32c.ts';
 import { SeededRandom } from '#core/base/random.ts';
-import * as checksums from '#adapters/storage/checksums.ts';
+import { crc32, crc32cRange, GatheredCrc32c } from '#adapters/storage/checksums.ts';
 
 const random = new SeededRandom(12);
 const MEMORY = Uint8Array.from({ length: 40_000 }, () => random.below(256));
 
-function expectReferenceChecksums({ crc32, crc32cRange, GatheredCrc32c }: typeof checksums): void {
+test('the add-on gives the checksums of zlib and of the table method', () => {
   for (const bytesMax of [3, 700, 5000, 39_000]) {
     const gathered = new GatheredCrc32c();
     let [ieee, castagnoli] = [0, 0];
@@ -26,23 +26,5 @@ function expectReferenceChecksums({ crc32, crc32cRange, GatheredCrc32c }: typeof
         castagnoli,
       ]);
     }
-  }
-}
-
-test('the add-on is installed, and gives the checksums of zlib and of the table method', () => {
-  expect(checksums.loadChecksumAddon(), 'run npm ci').toBeDefined();
-  expectReferenceChecksums(checksums);
-});
-
-test('a system without an add-on gets the same checksums', async () => {
-  // The query makes it a second instance of the module, which has not loaded the add-on.
-  const path = '../../../../src/adapters/storage/checksums.ts?fresh';
-  const fresh = (await import(path)) as typeof checksums;
-  const arch = vi.spyOn(process, 'arch', 'get').mockReturnValue('riscv64');
-  try {
-    expect(fresh.loadChecksumAddon()).toBeUndefined();
-    expectReferenceChecksums(fresh);
-  } finally {
-    arch.mockRestore();
   }
 });

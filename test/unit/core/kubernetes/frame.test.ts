@@ -10,9 +10,18 @@ import { compressed, field, frame, storedObject } from '../../../support/kuberne
 const FIELDS = { apiVersion: 'v1', kind: 'Secret', name: 'a', namespace: 'shop' };
 const OBJECT = storedObject(FIELDS);
 const KEY = Buffer.from('/custom/secrets/shop/a');
+/** The declared size, and the stream. */
+const BODY = compressed(OBJECT).subarray(9);
+
+function afterEmptyBlocks(count: number): Buffer {
+  const streamAt = BODY.findIndex((byte) => byte < 0x80) + 1;
+  const blocks = Buffer.from('000000ffff'.repeat(count), 'hex');
+  return frame(1, Buffer.concat([BODY.subarray(0, streamAt), blocks, BODY.subarray(streamAt)]));
+}
 
 test.each([
   ['deflated', compressed(OBJECT)],
+  ['flushed', afterEmptyBlocks(2)],
   ['stored', frame(0, OBJECT)],
 ])('a %s object is read like a plain one', (_, value) => {
   expect(metadataOf(value)).toMatchObject(FIELDS);
@@ -27,6 +36,9 @@ test.each([
   ['a wrong checksum', compressed(OBJECT).fill(0, 5, 9)],
   ['no body', Buffer.from('\0k8s\x01')],
   ['more bytes than it declares', compressed(OBJECT, 10)],
+  ['fewer bytes than it declares', compressed(OBJECT, OBJECT.length + 1)],
+  ['a truncated stream', frame(1, BODY.subarray(0, -4))],
+  ['a stream much longer than its object', afterEmptyBlocks(2000)],
   ['a size of a terabyte', frame(1, Buffer.from('8080808080200300', 'hex'))],
   ['another frame in it', compressed(compressed(OBJECT))],
 ])('a frame with %s is opaque', (_, value) => {
