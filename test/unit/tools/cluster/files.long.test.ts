@@ -1,7 +1,9 @@
 /** The files that the cluster commands write, and the input that they refuse. No member runs. */
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
+import { once } from 'node:events';
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -113,12 +115,17 @@ test.skipIf(lacks(LINUX))('a busy port and a voter that never connects are named
   const port = await freePorts(3);
   const machine = chooseMachine([{ name: 'q2', address: '127.0.77.2', port }], []);
   const context = { host: folderHost('', [], SILENT), report: SILENT, timeoutMs: 1, connect: () => expect.fail() };
+  {
+    await using occupant = createServer().listen(port + 1, '127.0.77.2');
+    await once(occupant, 'listening');
+    await expect(checkPorts(context, machine)).rejects.toThrow(`port ${port + 1} (EADDRINUSE)`);
+  }
   const key = newKey();
   const ca = (await Authority.create('ca', key)).certificate.toString();
   const voter = { id: '1', name: 'q1', peerUrls: [], clientUrls: [], isLearner: false };
-  const inbound = checkInbound(context, machine, { ca, cert: ca, key }, [voter]).catch(String);
-  await expect(checkPorts(context, machine)).rejects.toThrow(`port ${port + 1} (EADDRINUSE)`);
-  expect(await inbound).toContain(`q1 cannot reach https://127.0.77.2:${port + 1}`);
+  await expect(checkInbound(context, machine, { ca, cert: ca, key }, [voter])).rejects.toThrow(
+    `q1 cannot reach https://127.0.77.2:${port + 1}`,
+  );
 });
 
 describe.skipIf(lacks(LINUX))('a machine after init', () => {
