@@ -3,8 +3,10 @@ import { messageOf } from '#core/base/thrown.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { CLUSTER_VERSION_MAX } from '#adapters/config/version.ts';
 import { resolveUrl } from '#adapters/discovery/advertised-match.ts';
+import { idText } from '#core/membership/cluster.ts';
 import { memberId } from '#core/membership/ids.ts';
 import type { Member } from '#core/membership/member.ts';
+import { initialClusterEntries } from '#core/membership/peer-urls.ts';
 import { INITIAL_CLUSTER_VERSION, canJoin } from '#core/membership/versions.ts';
 import { sha1 } from '#adapters/platform/sha1.ts';
 import type { Clock } from '#core/ports/clock.ts';
@@ -195,7 +197,7 @@ async function matchMembers(
 ): Promise<Member> {
   if (initial.length !== members.length) {
     // The peers may wait for this member before they serve clients, so the operator cannot ask them for the list.
-    const listed = members.flatMap((member) => member.peerURLs.map((url) => `${member.name || 'UNSTARTED'}=${url}`));
+    const listed = members.flatMap((member) => initialClusterEntries(idText(member.id), member.name, member.peerURLs));
     throw new Error(
       `error validating peerURLs: member count is unequal: --initial-cluster has ${initial.length}, ` +
         `the cluster ${members.length} (${listed.join(',')})`,

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { stringify } from 'yaml';
 import { safeText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
+import { initialClusterEntries } from '#core/membership/peer-urls.ts';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
 import { parseConfigFile, parseYaml } from '#adapters/config/config-file.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
@@ -212,9 +213,7 @@ export function configText({ layout, isManaged }: Host, member: MemberConfig): s
 }
 
 function clusterOptions(machine: Machine, others: readonly ListedMember[]): Options {
-  const peers = others.flatMap(({ id, name, peerUrls }) =>
-    peerUrls.map((url) => `${/^[\w.-]+$/.test(name) ? name : id}=${url}`),
-  );
+  const peers = others.flatMap(({ id, name, peerUrls }) => initialClusterEntries(id, name, peerUrls));
   return {
     'initial-cluster': [...peers, `${machine.name}=${peerUrlOf(machine)}`].join(','),
     // From the first start on, so that a member that loses its disk never bootstraps an empty cluster.

@@ -213,7 +213,7 @@ describe('joining a cluster', () => {
     const fewer = respondingWith(() => Promise.resolve({ clusterId: 77n, members: [member(5n, ''), member(2n, 'b')] }));
     const directory = new DataDirectory();
     expect(await failure(directory.open(JOINING, fewer))).toMatch(
-      /member count is unequal: --initial-cluster has 3, the cluster 2 \(UNSTARTED=http:\S+,b=http:\S+\)/,
+      /member count is unequal: --initial-cluster has 3, the cluster 2 \(5=http:\S+,b=http:\S+\)/,
     );
     expect(directory.files.list(WAL_DIR)).toEqual([]);
     const moved = respondingWith(() =>
