@@ -1,6 +1,6 @@
 /** The parts of docs/command-reference.md that the commands' definitions do not hold. */
 
-export const CONNECTING = `These options are \`etcdctl\`'s, and may stand before or after the command. Each overrides a variable, such as \`ETCDCTL_DIAL_TIMEOUT\` for \`--dial-timeout\`.
+export const CONNECTING = `A command that talks to a cluster takes \`etcdctl\`'s connection options, such as \`--endpoints\`, \`--cacert\`, \`--cert\`, \`--key\` and \`--user\`. They may stand before or after the command. Each overrides a variable, such as \`ETCDCTL_DIAL_TIMEOUT\` for \`--dial-timeout\`.
 
 Without endpoints, a command uses the cluster and the client certificate of the member in \`/etc/quorate\`, in \`~/.quorate\` or in kubeadm's static pod, if it can read them. Without such a member, it connects to \`127.0.0.1:2379\`. That address also takes precedence if a server other than the member listens there, or if you give a TLS option and the port is open. On a machine with several servers, always name the endpoints. For \`etcdctl\`, or to choose the endpoints, run this as root:
 
@@ -33,21 +33,6 @@ they warn and use \`/var/tmp\` or else \`/dev/shm\`, which takes memory. \`snaps
 The copy is removed at the end, and on SIGINT, SIGTERM, SIGHUP and SIGQUIT. **After SIGKILL or a power loss, remove the \`quorate-*\` directory yourself**: it holds all values unencrypted, Secrets included.
 `;
 
-const USAGE = `[Emergencies](full-store.md#the-store-fills-up) shows a report, and explains its columns.
-
-- Under a Kubernetes prefix, keys are grouped by resource type and then by namespace. Other keys are grouped by their first two path segments.
-- \`usage\` detects prefixes other than the member's \`--kubernetes-prefix\` from a sample of the values. That costs a scan, so \`--watch\`, sorting by a rate and the dashboard do not.
-- \`--prefix by-dev/meta/ --children 20\` lists that prefix's 20 largest parts. Below the first level, the member scans the index on request, for up to 45 s and four requests at a time, and shows \`-\` for rates that it does not keep.
-- After a start or the installation of a snapshot, a member counts its keys again, with at most 25% of its main thread. A report from an unfinished count or scan says \`INCOMPLETE\`, and its sizes are lower bounds.
-- A member tracks 1,024 prefixes on the first level and 16,384 on the second. Beyond that, it folds the smaller half into \`(other)\`. A folded prefix returns after about 64 kB of writes.
-- The lists of keys are kept for the whole store, so with \`--prefix\` they may be short. Update counts are lower bounds.
-- The writer is the entry of \`managedFields\` that changed last. It is missing for encrypted values, and above 256 KiB. Nothing else of a value is shown.
-- With authentication, the user must be allowed to read all keys under \`--prefix\`.
-- For root, it also lists each user's reads, bytes sent and watches **on this member**. The totals count from the member's start. Reads are ranges and read-only txns; bytes include watch events.
-- A snapshot or data directory may be etcd's. Its report has no rates, and counts the updates in the stored history.
-- \`-w json\` prints one line per report, with [these fields](../src/core/ports/usage-report.ts).
-`;
-
 const COPY = `[Shared stores](shared-stores.md#move-or-clone-a-tenant) has the steps. Either cluster may be etcd. \`-w json\` prints [these fields](../src/tools/cli/copy/copy.ts).
 
 - The connection options name the source cluster. They also name the destination, unless you give \`--dest-endpoints\`, which inherits only the timeouts. The user needs only the two prefixes.
@@ -60,9 +45,9 @@ const COPY = `[Shared stores](shared-stores.md#move-or-clone-a-tenant) has the s
 - \`--verify\` compares keys and values, and whether each key has a lease.
 `;
 
-/** Text that follows a command's options, by the command's name. */
+/** What a command's help does not say, by the command's name. */
 export const COMMAND_NOTES: Readonly<Record<string, string>> = {
-  usage: USAGE,
+  usage: `[A full store](full-store.md#the-store-fills-up) shows a report, and [the internals](internals/usage.md) say how it counts. With authentication, the user must be allowed to read all keys under \`--prefix\`.`,
   copy: COPY,
   restore: `With \`--prefix\`, here and in \`snapshot restore\`, the new store holds only the prefix's current keys and their leases. Its revision is always raised, by default by at least a billion.
 The volume needs temporary space for the whole backup. Several members each need the same \`--at-revision\`.`,

@@ -44,7 +44,7 @@ export function compatibilityDoc(): string {
     '[flags.md](flags.md) describes the differences of each flag. Discovery differs in two ways:\n',
     DISCOVERY,
     '## Metrics\n',
-    "Names, types, labels and buckets are etcd's. `nodejs_*` replaces `go_*`; [observability.md](observability.md#metrics) lists those and quorate's own metrics.\n",
+    "Names, types, labels and buckets are etcd's. `nodejs_*` replaces `go_*`; [metrics.md](internals/metrics.md) lists those and quorate's own metrics.\n",
     entries('metric', metrics.filter(isDifference)),
     '## Commands\n',
     'Every `etcdctl` command works. `etcdutl snapshot status` and `restore` work on snapshots of quorate, which has the same commands.\n',

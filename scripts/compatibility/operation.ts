@@ -23,7 +23,7 @@ export const IN_OPERATION = `- **Data**: keys and their index are stored in LMDB
 - **[Memory limits](limits.md)**: etcd allocates as much memory as its clients' requests need. quorate makes clients wait at its limits. If waiting is not enough, it refuses requests, or closes the stalled connections that hold the most memory.
 - **Permission for an inverted range**, which ends before it begins, is decided as in etcd 3.5 and 3.6. etcd 3.7 can decide otherwise if two of the user's permissions begin at the same key.
 - **Revisions** end at 2^53 - 1, instead of 2^63 - 1.
-- **[Lease renewals](production.md#lease-renewals)** at the leader take one more round trip between the members, because the leader first confirms its quorum.
+- **[Lease renewals](internals/protocol-limits.md#lease-renewals)** at the leader take one more round trip between the members, because the leader first confirms its quorum.
 - **The first large response** on a new connection of etcd's Go client can take up to 100 ms longer ([ADR 12](internals/adr/0012-watch-catch-up.md#consequences)).
 - **Logs** have etcd's format, and include the messages that etcd's tools wait for. Other messages are worded differently, and \`caller\` names a component, such as \`raft\`, instead of a file.
 

@@ -1,4 +1,4 @@
-# Mounts /mnt/backup in the etcd static pod, for a continuous backup to a shared folder (docs/kubeadm-by-hand.md).
+# Mounts /mnt/backup in the etcd static pod, for a continuous backup to a shared folder (docs/internals/kubeadm-steps.md).
 # kubeadm does not remember patches: pass --patches to every kubeadm join and kubeadm upgrade.
 apiVersion: v1
 kind: Pod

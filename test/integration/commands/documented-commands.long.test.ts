@@ -18,7 +18,7 @@ interface Block {
   readonly commands: readonly string[];
 }
 
-const blocks = readdirSync(DOCS)
+const blocks = [...readdirSync(DOCS), 'internals/kubeadm-steps.md']
   .filter((name) => name.endsWith('.md'))
   .flatMap((page): Block[] =>
     [...readFileSync(join(DOCS, page), 'utf8').matchAll(BLOCK)].map(([, mark, , code = '']) => {

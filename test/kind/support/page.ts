@@ -1,11 +1,11 @@
-/** The commands of docs/kubernetes.md and docs/kubeadm-by-hand.md, and those for kubeadm in docs/restore.md. */
+/** The manual's commands for kubeadm and Kind. */
 import { expect } from 'vitest';
 import { readSteps } from '../../support/migration-guide.ts';
 
 const STEPS = new Map([
   ...[...readSteps('restore.md')].filter(([name]) => name.startsWith('kubeadm-')),
   ...readSteps('kubernetes.md'),
-  ...readSteps('kubeadm-by-hand.md'),
+  ...readSteps('kubeadm-by-hand.md', 'internals/kubeadm-steps.md'),
 ]);
 
 /** The code block that is marked with this step. */

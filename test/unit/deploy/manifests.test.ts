@@ -267,7 +267,7 @@ describe('the examples for kubeadm', () => {
   });
 
   test('the documented backup has valid flags, and its folder and key are on volumes of the static pod', () => {
-    const { etcd } = parse(/```yaml\n(.*?)```/s.exec(read('docs/kubeadm-by-hand.md'))?.[1] ?? '');
+    const { etcd } = parse(/```yaml\n(.*?)```/s.exec(read('docs/internals/kubeadm-steps.md'))?.[1] ?? '');
     const flags = (etcd.local.extraArgs as Labels[]).map(({ name, value }) => `--${name}=${value}`);
     expect(configOf(flags).backup?.to).toBe('file:///mnt/backup/quorate');
     // kubeadm mounts this folder by itself.

@@ -1,4 +1,4 @@
-/** docs/observability.md lists exactly the metrics that the sources register, and the alerts that are shipped. */
+/** docs/observability.md and its list of metrics name exactly the metrics that the sources register, and the alerts that are shipped. */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -10,7 +10,7 @@ import { promqlUse } from '../../support/promql.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const read = (path: string): string => readFileSync(join(REPO, path), 'utf8');
-const page = read('docs/observability.md');
+const page = read('docs/observability.md') + read('docs/internals/metrics.md');
 
 function names(text: string, pattern: RegExp): string[] {
   return [...new Set(Array.from(text.matchAll(pattern), ([, name = '']) => name))].sort();
