@@ -10,14 +10,8 @@ Without endpoints, a command uses the cluster and the client certificate of the 
 export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=/etc/quorate/pki/ca.crt
 export ETCDCTL_CERT=/etc/quorate/pki/client.crt ETCDCTL_KEY=/etc/quorate/pki/client.key
 \`\`\`
-`;
 
-export const AFTER_CONNECTING = `- **An endpoint** is \`host:port\`, or an \`http\`, \`https\`, \`unix\` or \`unixs\` URL. \`--discovery-srv\` reads the records \`_etcd-client-ssl\` and \`_etcd-client\`.
-- **Of several endpoints**, a command uses the first that serves linearizable reads, and chooses again when that member fails. If none serves, it uses one that is reachable:
-  \`usage\` needs no quorum. \`doctor\` examines all.
-- **TLS** is on with \`--cacert\`, \`--cert\` or \`--key\`. Without \`--cacert\`, the system's CAs are trusted. An \`http://\` endpoint is still tried without TLS first, as in \`etcdctl\`.
-- **The proxy** is \`HTTPS_PROXY\` for every scheme, except for loopback and \`NO_PROXY\`. \`grpc_proxy\` and \`no_grpc_proxy\` override these. If no endpoint can be reached, \`http_proxy\` is tried.
-- **In a search of the history**, \`--command-timeout\` limits the server's silence, not the whole search.
+The internals say [how a command chooses an endpoint, TLS and a proxy](internals/cluster-commands.md#connecting).
 `;
 
 export const FILES = `## Data directories

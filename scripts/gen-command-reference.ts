@@ -3,7 +3,7 @@
  * writes nothing, and fails if the page is stale.
  */
 import { COMMANDS } from '#adapters/config/commands.ts';
-import { AFTER_CONNECTING, COMMAND_NOTES, CONNECTING, FILES } from './command-notes.ts';
+import { COMMAND_NOTES, CONNECTING, FILES } from './command-notes.ts';
 import { code, table, writePage } from './generated-page.ts';
 
 const rows = Object.entries(COMMANDS).map(([name, { description }]) => [
@@ -17,7 +17,6 @@ const page = [
   table(['command', 'purpose'], rows),
   '## Connecting',
   CONNECTING,
-  AFTER_CONNECTING,
   FILES,
   '## Notes on commands',
   ...Object.entries(COMMAND_NOTES).flatMap(([name, notes]) => [`### ${name}`, notes]),

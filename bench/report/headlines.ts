@@ -45,10 +45,13 @@ export function factList(shown: readonly Measured[], facts: readonly Fact[]): st
     const measured = shown.find(({ selection }) => selection.case === figure.case && selection.name === figure.name);
     if (measured === undefined || winnerOf(measured) !== 'quorate')
       throw new Error(`"${figure.label}" is no headline that quorate wins: remove it from the README's facts`);
-    const { row } = measured;
-    return `- ${sentence(medianCell(row.quorate, row, rounded), medianCell(row.etcd, row, rounded))}`;
+    return `- ${sentenceOf(measured, sentence)}`;
   });
   return items.join('\n');
+}
+
+export function sentenceOf({ row }: Measured, sentence: Fact['sentence']): string {
+  return sentence(medianCell(row.quorate, row, rounded), medianCell(row.etcd, row, rounded));
 }
 
 /** The figures of a group share a row. A paragraph that names the sources follows. */
@@ -59,7 +62,7 @@ export function headlineTable(shown: readonly Measured[]): string {
   return [
     ...table(['Median'], SERVERS, body),
     '',
-    `Bold marks a clear winner in two runs of five rounds. Measured with ${versionsOf(runs)} on ${machinesOf(runs)}, which all members share.`,
+    `Bold: the servers' ranges overlapped in neither of two runs. Measured with ${versionsOf(runs)} on ${machinesOf(runs)}, which all members share.`,
   ].join('\n');
 }
 

@@ -6,10 +6,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
 import { diskTable } from './disk-table.ts';
-import { factList, headlineChart, headlineRows, headlineTable, requireConfirmed } from './headlines.ts';
+import { factList, headlineChart, headlineRows, headlineTable, requireConfirmed, sentenceOf } from './headlines.ts';
 import type { Results, Row } from './results.ts';
-import { FACTS, HEADLINES, SUMMARY } from './selection.ts';
-import { machinesOf, summaryTables, versionsOf } from './summary.ts';
+import { CAVEAT, FACTS, HEADLINES, SUMMARY } from './selection.ts';
+import { find, machinesOf, summaryTables, versionsOf } from './summary.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
 const FILE = join(ROOT, 'bench', 'published.json');
@@ -104,7 +104,8 @@ export async function pages(
   const [readme, manual] = [join(ROOT, 'README.md'), join(ROOT, 'docs', 'benchmarks.md')];
   const checklist = join(ROOT, 'docs', 'production.md');
   const image = `![The table as bars](${CHART})`;
-  const figures = `${image}\n\n${headlineTable(headlines)}`;
+  const caveat = sentenceOf(find(runs, CAVEAT.figure), CAVEAT.sentence);
+  const figures = `${image}\n\n${headlineTable(headlines)}\n\n${caveat}`;
   return [
     { path: readme, text: await withBlocks(readme, { facts: factList(headlines, FACTS), figures }) },
     { path: manual, text: await withBlocks(manual, { figures: summaryTables(runs, SUMMARY) }) },

@@ -64,6 +64,7 @@ export const HEADLINES: Headlines = {
     ...writeAndReadOn('local'),
     // Reads on this disk are a tie, and their ratio varies too much between runs for a headline.
     ...group(`Write, ${DISKS.cloud}`, [writeOn('cloud')]),
+    ...group(`Write, ${DISKS.network}`, [writeOn('network')]),
     ...writeAndReadOn('consumer'),
     ...writeAndReadOn('slow'),
     ...group(`kube-apiserver's create / update, ${DISKS.slow}`, API_SERVER),
@@ -76,21 +77,28 @@ export const HEADLINES: Headlines = {
 
 export const FACTS: readonly Fact[] = [
   {
-    figure: writeOn('slow'),
+    figure: writeOn('network'),
     sentence: (quorate, etcd) =>
-      `**Slow disks hurt less.** On a cheap cloud disk, a write takes ${quorate}, not ${etcd}.`,
+      `**On recommended disks, results are mixed.** etcd writes faster on a local disk, and equally fast on a good cloud disk. On replicated storage, quorate takes ${quorate}, not ${etcd}.`,
   },
   {
-    figure: readOn('slow'),
+    figure: writeOn('slow'),
     sentence: (quorate, etcd) =>
-      `**Reads do not wait for that disk.** A linearizable read takes ${quorate}, not ${etcd}.`,
+      `**Slower disks hurt less.** On a cheap cloud disk, a write takes ${quorate}, not ${etcd}.`,
   },
   {
     figure: CRASH,
     sentence: (quorate, etcd) =>
-      `**Failover is quick.** When the leader's process dies, writes resume after ${quorate}, not ${etcd}.`,
+      `**If the leader's process dies**, writes resume after ${quorate}, not ${etcd}. If its machine dies, both wait for the election timeout.`,
   },
 ];
+
+/** Follows the README's table, because its runs disagree too much for a headline. */
+export const CAVEAT: Fact = {
+  figure: SHUTDOWN,
+  sentence: (quorate, etcd) =>
+    `In the leader's orderly shutdown, quorate has no lead: writes pause for ${quorate}, against etcd's ${etcd}.`,
+};
 
 /** For docs/benchmarks.md. At most 40 rows, with those in which etcd is ahead. The rest stays in bench/published.json. */
 export const SUMMARY: readonly Selection[] = [

@@ -85,7 +85,10 @@ describe('word limits', () => {
   const isWritten = (text: string): boolean => !/^<!-- Generated from /m.test(text);
 
   test.each([
-    ['docs/*.md', 32_500],
+    ['docs/*.md', 27_500],
+    ['docs/concepts.md', 600],
+    ['docs/operations.md', 2400],
+    ['docs/restore.md', 2400],
     ['README.md', 900],
     ['docs/tutorial.md', 700],
     ['ARCHITECTURE.md', 3000],

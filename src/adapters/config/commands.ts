@@ -66,7 +66,7 @@ export const COMMANDS = {
   },
   'to-etcd': {
     usage: '<data-dir>',
-    description: "convert a stopped member's data directory for etcd, or for an earlier release",
+    description: "convert a stopped member's data directory for etcd",
   },
   version: { usage: '', description: 'show the version; the same as --version' },
   help: { usage: '[command]', description: "show this text (also -h and --help), or a command's options" },

@@ -64,7 +64,7 @@ export async function runSubcommand(
 }
 
 /** The definitions of DATA_COMMANDS. `ended` receives the exit code. */
-export async function dataCommandModules(
+async function dataCommandModules(
   output: Output,
   access: () => Promise<DirectoryAccess>,
   ended: (exitCode: number) => void,
