@@ -1,13 +1,9 @@
 /** The latency of a real kube-apiserver's creates and updates, on three members with slow disks. */
-import { join } from 'node:path';
 import { must } from '#core/base/assert.ts';
 import { findBinaries } from '../../test/k8s/compliance/control-plane/binaries.ts';
-import { Component } from '../../test/k8s/compliance/control-plane/component.ts';
-import { servingFlags, TOKEN } from '../../test/k8s/compliance/control-plane/serving-flags.ts';
-import { KubeClient } from '../../test/k8s/compliance/kube-client.ts';
+import type { KubeClient } from '../../test/k8s/compliance/kube-client.ts';
 import { at } from '../../test/k8s/compliance/kube-object.ts';
-import { CertificateFolder } from '../../test/support/certificates.ts';
-import { freePort } from '../../test/support/free-port.ts';
+import { PlaneLauncher } from '../../test/support/plane-launcher.ts';
 import { type BenchCase, type CaseContext, cost, type Measurement } from '../case.ts';
 import { PROFILES } from '../disks/profiles.ts';
 import { type Rig, until, withRig } from '../disks/rig.ts';
@@ -41,12 +37,10 @@ export const apiServerCase: BenchCase = {
 async function withApiServer<T>(
   program: string,
   rig: Rig,
-  { spec, dir }: CaseContext,
+  { spec }: CaseContext,
   use: (client: KubeClient) => Promise<T>,
 ): Promise<T> {
   const { caFile, certFile, keyFile } = must(spec.clientFiles, "the store's client certificate");
-  const [folder, port] = [new CertificateFolder(), await freePort()];
-  const authority = await folder.authority('api-server');
   const flags = [
     `--etcd-servers=${rig.running.map(({ place }) => clientUrl(place.port)).join(',')}`,
     // The rig's pods below /registry are random bytes.
@@ -54,23 +48,21 @@ async function withApiServer<T>(
     `--etcd-cafile=${caFile}`,
     `--etcd-certfile=${certFile}`,
     `--etcd-keyfile=${keyFile}`,
-    ...(await servingFlags(folder, authority, await authority.issue('service-accounts'), port)),
+    '--authorization-mode=RBAC',
   ];
-  const server = new Component('kube-apiserver', program, flags, join(dir, 'kube-apiserver.log'));
-  const client = new KubeClient({ server: `https://127.0.0.1:${port}`, ca: Buffer.from(authority.cert), token: TOKEN });
+  const launcher = await PlaneLauncher.create();
+  const { client } = launcher;
   try {
-    await until('kube-apiserver', () => {
-      if (!server.running) throw new Error(`kube-apiserver has exited:\n${server.logTail()}`);
-      return Promise.all([client.text('/readyz'), client.get(NAMESPACE)]).then(
+    await launcher.startApiServer(program, flags);
+    await until('the default namespace', () =>
+      client.get(NAMESPACE).then(
         () => true,
         () => false,
-      );
-    });
+      ),
+    );
     return await use(client);
   } finally {
-    client.close();
-    await server.stop();
-    folder.remove();
+    await launcher.stop();
   }
 }
 

@@ -6,6 +6,7 @@ import { commandWords } from '../../scripts/cluster/command-words.ts';
 import { faultyDisksUnavailable } from '../support/faulty-disk.ts';
 import { withBundle } from '../support/quorate-process.ts';
 import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
+import { exitOnSignals, exitWithVerdict, oneOf, positive, runRounds } from '../support/rounds.ts';
 import { CAUSES, diagnose } from './causes.ts';
 import { FAULT_NAMES, planRound, planText, type Direction, type FaultName } from './plan.ts';
 import { runRound } from './round.ts';
@@ -25,18 +26,6 @@ const { values } = parseArgs({
     verbose: { type: 'boolean', default: false },
   },
 });
-
-function count(name: 'seed' | 'rounds' | 'jobs'): number {
-  const value = Number(values[name]);
-  if (Number.isSafeInteger(value) && value > 0) return value;
-  throw new Error(`--${name} must be a positive integer`);
-}
-
-function oneOf<T extends string>(flag: string, text: string, known: readonly T[]): T {
-  const found = known.find((each) => each === text);
-  if (found === undefined) throw new Error(`--${flag}: ${text} is not one of ${known.join(', ')}`);
-  return found;
-}
 
 function direction(): Direction {
   const noDisks = faultyDisksUnavailable();
@@ -64,24 +53,21 @@ function preferMemory(jobs: number): void {
   }
 }
 
-const [firstSeed, rounds, jobs] = [count('seed'), count('rounds'), count('jobs')];
+const jobs = positive('jobs', values.jobs);
+const rounds = { first: positive('seed', values.seed), count: positive('rounds', values.rounds), jobs };
 const doctor = values.doctor === undefined ? undefined : commandWords(values.doctor);
 const trials = new Map<string, number>();
-const failed: number[] = [];
-const seeds = Array.from({ length: rounds }, (_, at) => firstSeed + at).values();
 
-async function job(directed: Direction): Promise<void> {
-  for (const seed of seeds) {
-    const plan = planRound(seed, directed);
-    const startMs = performance.now();
-    const { outcome, detail, findings, trials: made } = await runRound(plan, { doctor });
-    for (const name of made) trials.set(name, (trials.get(name) ?? 0) + 1);
-    if (outcome !== 'passed') failed.push(seed);
-    const seconds = Math.round((performance.now() - startMs) / 1000);
-    const label = outcome === 'passed' ? outcome : outcome.toUpperCase();
-    console.log(`${label}  ${planText(plan)}: ${detail} (trials: ${made.length}, ${seconds} s)`);
-    if (values.verbose || outcome !== 'passed') for (const line of findings) console.log(`    ${line}`);
-  }
+async function play(seed: number, directed: Direction): Promise<boolean> {
+  const plan = planRound(seed, directed);
+  const startMs = performance.now();
+  const { outcome, detail, findings, trials: made } = await runRound(plan, { doctor });
+  for (const name of made) trials.set(name, (trials.get(name) ?? 0) + 1);
+  const seconds = Math.round((performance.now() - startMs) / 1000);
+  const label = outcome === 'passed' ? outcome : outcome.toUpperCase();
+  console.log(`${label}  ${planText(plan)}: ${detail} (trials: ${made.length}, ${seconds} s)`);
+  if (values.verbose || outcome !== 'passed') for (const line of findings) console.log(`    ${line}`);
+  return outcome === 'passed';
 }
 
 /** One at a time, because a round's load would be another's cause. Resolves to whether all have passed. */
@@ -100,13 +86,10 @@ async function diagnoseAll(list: string): Promise<boolean> {
 }
 
 preferMemory(jobs);
-// An exit ends the members too.
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
+exitOnSignals();
 const { causes } = values;
 if (causes !== undefined) process.exit((await withBundle(() => diagnoseAll(causes))) ? 0 : 1);
 const directed = direction();
-await withBundle(() => Promise.all(Array.from({ length: jobs }, () => job(directed))));
+const failed = await withBundle(() => runRounds(rounds, (seed) => play(seed, directed)));
 console.log(`trials: ${Array.from(trials, ([name, times]) => `${times} ${name}`).join(', ')}`);
-console.log(`${rounds - failed.length} of ${rounds} rounds passed, from seed ${firstSeed}`);
-if (failed.length > 0) console.log(`failed seeds: ${failed.join(' ')}`);
-process.exit(failed.length > 0 ? 1 : 0);
+exitWithVerdict('rounds', rounds, failed);

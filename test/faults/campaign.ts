@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { SeededRandom } from '#core/base/random.ts';
 import { withBundle } from '../support/quorate-process.ts';
+import { runRounds } from '../support/rounds.ts';
 
 export interface Round {
   /** The campaign's seed. With `number`, it fixes the faults, but not the timing of the processes. */
@@ -57,17 +58,15 @@ export function runCampaign(type: FaultType, options: CampaignOptions): Promise<
     throw new Error('the rounds of this fault type share their data: omit --jobs and --keep-going');
   const root = mkdtempSync(join(tmpdir(), 'quorate-faults-'));
   const failures: string[] = [];
-  let next = firstRound;
-  const work = async (): Promise<void> => {
-    while (next < firstRound + rounds && type.isDone !== true && (keepGoing || failures.length === 0)) {
-      const failure = await runRound(type, next++, root, options);
-      if (failure !== undefined) failures.push(failure);
-    }
-  };
+  const isDone = (): boolean => type.isDone === true;
   return withBundle(async () => {
     try {
       await type.prepare?.(root);
-      await Promise.all(Array.from({ length: jobs }, work));
+      await runRounds({ first: firstRound, count: rounds, jobs, keepGoing, isDone }, async (number) => {
+        const failure = await runRound(type, number, root, options);
+        if (failure !== undefined) failures.push(failure);
+        return failure === undefined;
+      });
       return failures;
     } finally {
       await type.close?.();

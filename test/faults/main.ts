@@ -3,13 +3,14 @@ import yargs from 'yargs';
 import { faultyDisksUnavailable } from '../support/faulty-disk.ts';
 import { withBundle } from '../support/quorate-process.ts';
 import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
+import { exitOnSignals, oneOf } from '../support/rounds.ts';
 import { ALL_RELEASES } from '../support/released-quorate.ts';
 import { STORES } from './accidents/destination.ts';
 import { AccidentFaults } from './accidents/round.ts';
 import { runCampaign, type FaultType } from './campaign.ts';
 import { BackupFaults } from './crash/backup-round.ts';
 import { CrashFaults } from './crash/round.ts';
-import { SCENARIOS, type Scenario } from './damage/outcome.ts';
+import { SCENARIOS } from './damage/outcome.ts';
 import { DamageFaults } from './damage/round.ts';
 import { memoryLimitsUnavailable } from './memory/cluster.ts';
 import { MemoryFaults } from './memory/round.ts';
@@ -112,7 +113,13 @@ const TYPES: Readonly<Record<(typeof TYPE_NAMES)[number], TypeEntry>> = {
   damage: {
     defaultRounds: args.faults,
     unavailable: faultyDisksUnavailable,
-    create: () => new DamageFaults({ kind, members, faults: args.faults, scenarios: only?.map(scenarioNamed) }),
+    create: () =>
+      new DamageFaults({
+        kind,
+        members,
+        faults: args.faults,
+        scenarios: only?.map((name) => oneOf('only', name, SCENARIOS)),
+      }),
   },
   memory: {
     defaultRounds: 60,
@@ -128,12 +135,6 @@ const TYPES: Readonly<Record<(typeof TYPE_NAMES)[number], TypeEntry>> = {
       }),
   },
 };
-
-function scenarioNamed(name: string): Scenario {
-  const scenario = SCENARIOS.find((each) => each === name);
-  if (scenario === undefined) throw new Error(`unknown scenario "${name}"; choose from: ${SCENARIOS.join(', ')}`);
-  return scenario;
-}
 
 async function main(): Promise<number> {
   const name = args.operators === true ? 'operators' : args.type;
@@ -153,6 +154,5 @@ async function main(): Promise<number> {
   return failures.length === 0 ? 0 : 1;
 }
 
-// The exit handler kills the members.
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
+exitOnSignals();
 process.exit(await withBundle(main));

@@ -25,7 +25,7 @@ describe.skipIf(
   let plane: ControlPlane;
 
   async function run(program: string, args: readonly string[], input = ''): Promise<string> {
-    const running = promisify(execFile)(program, [`--kubeconfig=${plane.kubeconfig}`, ...args]);
+    const running = promisify(execFile)(program, [`--kubeconfig=${plane.launcher.kubeconfig}`, ...args]);
     running.child.stdin?.on('error', () => {}).end(input);
     return (await running).stdout;
   }
@@ -166,7 +166,7 @@ describe.skipIf(
     )![1]!;
     const env = {
       ...process.env,
-      KUBECONFIG: plane.kubeconfig,
+      KUBECONFIG: plane.launcher.kubeconfig,
       PATH: `${join(kubectlPath, '..')}:${process.env['PATH']}`,
     };
     await promisify(execFile)('bash', ['-ec', commands], { cwd, env });

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { SourceMutation } from '../sim/source-mutations.ts';
 import { ability, type Need } from '../support/needs.ts';
+import { runRounds } from '../support/rounds.ts';
 import type { HostName } from './hosts.ts';
 import { withProgram } from './program.ts';
 import type { Invariant } from './world.ts';
@@ -48,23 +49,21 @@ export interface Campaign extends Pick<LifePlan, 'host' | 'seed' | 'steps' | 'fi
 
 export function runCampaign(campaign: Campaign, print: (line: string) => void): Promise<LifeResult[]> {
   const { host, steps, first, kills, keeps } = campaign;
-  const seeds = Array.from({ length: campaign.lives }, (_, at) => campaign.seed + at).values();
   const results: LifeResult[] = [];
-  const job = async (bundle: string): Promise<void> => {
-    for (const seed of seeds) {
-      if (!campaign.keepsGoing && results.some(({ failure }) => failure)) return;
-      const work = mkdtempSync(join(tmpdir(), `quorate-operator-${seed}-`));
-      const result = await runLife({ host, seed, steps, first, kills, work, bundle });
-      const { failure } = result;
-      results.push(result);
-      print(`${failure ? 'FAILED' : 'passed'}  seed ${seed}: ${result.steps.join(' ')}`);
-      if (failure) print(`    ${failure.kind}: ${failure.message}`);
-      if (keeps === 'all' || (failure && keeps === 'failed')) print(`    see ${join(work, 'transcript')}`);
-      else rmSync(work, { recursive: true, force: true, maxRetries: 3 });
-    }
+  const live = async (seed: number, bundle: string): Promise<boolean> => {
+    const work = mkdtempSync(join(tmpdir(), `quorate-operator-${seed}-`));
+    const result = await runLife({ host, seed, steps, first, kills, work, bundle });
+    const { failure } = result;
+    results.push(result);
+    print(`${failure ? 'FAILED' : 'passed'}  seed ${seed}: ${result.steps.join(' ')}`);
+    if (failure) print(`    ${failure.kind}: ${failure.message}`);
+    if (keeps === 'all' || (failure && keeps === 'failed')) print(`    see ${join(work, 'transcript')}`);
+    else rmSync(work, { recursive: true, force: true, maxRetries: 3 });
+    return failure === undefined;
   };
   return withProgram(campaign.bug, async (bundle) => {
-    await Promise.all(Array.from({ length: campaign.jobs }, () => job(bundle)));
+    const rounds = { first: campaign.seed, count: campaign.lives, jobs: campaign.jobs, keepGoing: campaign.keepsGoing };
+    await runRounds(rounds, (seed) => live(seed, bundle));
     return results;
   });
 }

@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RawClient } from './raw-client.ts';
 import { text } from './values.ts';
+import { WriteLoop } from './write-loop.ts';
 
 export interface LoadReport {
   readonly writes: number;
@@ -30,11 +31,12 @@ const EVERYTHING = { key: '\0', range_end: '\0' };
 
 export class ContinuousLoad {
   readonly #clients: readonly RawClient[];
-  /** Revision → key of each acknowledged write. No key is written twice, because a timed-out write may still commit. */
+  /** Revision → key of each acknowledged write. */
   readonly #acknowledged = new Map<bigint, string>();
   readonly #watchers: Watcher[];
   readonly #violations: string[] = [];
-  #writing: Promise<unknown> = Promise.resolve();
+  readonly #writes = new WriteLoop((number) => this.#write(number), { loops: WRITERS, pauseMs: PAUSE_MS });
+  #reading: Promise<unknown> = Promise.resolve();
   #watching: Promise<unknown> = Promise.resolve();
   #stopped = false;
   #lastAck: { revision: bigint; key: string } = { revision: 0n, key: '' };
@@ -55,8 +57,8 @@ export class ContinuousLoad {
     const { header } = await (this.#clients[0] as RawClient).range({ key: '\0' });
     for (const watcher of this.#watchers) watcher.next = header.revision + 1n;
     this.#lastAckMs = Date.now();
-    const writers = Array.from({ length: WRITERS }, (_, i) => this.#write(i));
-    this.#writing = Promise.all([...writers, this.#read()]);
+    this.#writes.start();
+    this.#reading = this.#read();
     this.#watching = Promise.all(this.#watchers.map((watcher) => watcher.run()));
   }
 
@@ -70,7 +72,7 @@ export class ContinuousLoad {
 
   async stop(): Promise<LoadReport> {
     this.#stopped = true;
-    await this.#writing;
+    await Promise.all([this.#writes.stop(), this.#reading]);
     for (const watcher of this.#watchers) watcher.stopAt(this.#lastAck.revision);
     await this.#watching;
     await this.#checkAll();
@@ -85,18 +87,11 @@ export class ContinuousLoad {
     };
   }
 
-  async #write(writer: number): Promise<void> {
-    for (let i = 0; !this.#stopped; i++) {
-      const client = this.#clients[(writer + i) % this.#clients.length] as RawClient;
-      const key = `load/${writer}/${String(i).padStart(6, '0')}`;
-      try {
-        const { header } = await client.put({ key, value: `value ${i}` }, { timeoutMs: CALL_TIMEOUT_MS });
-        this.#ack(header.revision, key);
-      } catch {
-        // Try the next endpoint.
-      }
-      await sleep(PAUSE_MS);
-    }
+  async #write(number: number): Promise<void> {
+    const client = this.#clients[number % this.#clients.length] as RawClient;
+    const key = `load/${String(number).padStart(6, '0')}`;
+    const { header } = await client.put({ key, value: `value ${number}` }, { timeoutMs: CALL_TIMEOUT_MS });
+    this.#ack(header.revision, key);
   }
 
   #ack(revision: bigint, key: string): void {

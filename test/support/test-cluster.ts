@@ -3,7 +3,6 @@ import { mkdirSync, mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { initialCluster } from '../../scripts/cluster/member-process.ts';
 import { Cluster, type MemberStatus } from './cluster.ts';
 import { memberHashes } from './member-hashes.ts';
@@ -15,6 +14,7 @@ import { etcdCommand, etcdFlags } from './real-etcd.ts';
 import { type Command, type ServerKind, ServerProcess } from './server-process.ts';
 import { until } from './until.ts';
 import { text } from './values.ts';
+import { WriteLoop } from './write-loop.ts';
 
 export interface MemberIdentity {
   readonly kind: ServerKind;
@@ -290,27 +290,21 @@ export class Writer {
   readonly acknowledged: string[] = [];
   readonly #prefix: string;
   readonly #clients: () => RawClient[];
-  #stopped = false;
-  #ended: Promise<unknown> = Promise.resolve();
-  /** No key is written twice, because an unacknowledged write may still take effect. */
-  #count = 0;
-  readonly #pace: { readonly loops: number; readonly pauseMs: number };
+  readonly #loop: WriteLoop;
 
   constructor(prefix: string, clients: () => RawClient[], pace = { loops: 1, pauseMs: 0 }) {
-    this.#pace = pace;
+    this.#loop = new WriteLoop((number) => this.#write(number), pace);
     this.#prefix = prefix;
     this.#clients = clients;
   }
 
   start(): this {
-    this.#stopped = false;
-    this.#ended = Promise.all(Array.from({ length: this.#pace.loops }, () => this.#run()));
+    this.#loop.start();
     return this;
   }
 
   async stop(): Promise<readonly string[]> {
-    this.#stopped = true;
-    await this.#ended;
+    await this.#loop.stop();
     return this.acknowledged;
   }
 
@@ -322,20 +316,12 @@ export class Writer {
     return acknowledged.filter((key) => found.get(key) !== `value ${Number(key.slice(this.#prefix.length))}`);
   }
 
-  async #run(): Promise<void> {
-    while (!this.#stopped) {
-      const i = this.#count++;
-      const clients = this.#clients();
-      const client = clients[i % clients.length];
-      const key = `${this.#prefix}${String(i).padStart(6, '0')}`;
-      try {
-        if (client === undefined) throw new Error('no member runs');
-        await client.put({ key, value: `value ${i}` }, { timeoutMs: 1500 });
-        this.acknowledged.push(key);
-        if (this.#pace.pauseMs > 0) await sleep(this.#pace.pauseMs);
-      } catch {
-        await sleep(20);
-      }
-    }
+  async #write(number: number): Promise<void> {
+    const clients = this.#clients();
+    const client = clients[number % clients.length];
+    if (client === undefined) throw new Error('no member runs');
+    const key = `${this.#prefix}${String(number).padStart(6, '0')}`;
+    await client.put({ key, value: `value ${number}` }, { timeoutMs: 1500 });
+    this.acknowledged.push(key);
   }
 }

@@ -1,9 +1,9 @@
 /** Writes new keys continuously over mutual TLS, through whichever endpoint serves, and remembers what was acknowledged. */
 import { Agent, request } from 'node:https';
 import { json } from 'node:stream/consumers';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { until } from './until.ts';
+import { WriteLoop } from './write-loop.ts';
 
 const PAUSE_MS = 100;
 const CALL_TIMEOUT_MS = 5000;
@@ -19,10 +19,8 @@ export class TlsWriter {
   readonly #agent: Agent;
   /** The revision of each acknowledged key. */
   readonly #acknowledged = new Map<string, number>();
-  #keys = 0;
+  readonly #loop = new WriteLoop((number) => this.#write(`w${number}`), { loops: 1, pauseMs: PAUSE_MS });
   #at = 0;
-  #isWriting = false;
-  #writing: Promise<void> = Promise.resolve();
 
   constructor(endpoints: readonly string[], credentials: { ca: string; cert: string; key: string }) {
     this.#endpoints = endpoints;
@@ -34,13 +32,11 @@ export class TlsWriter {
   }
 
   start(): void {
-    this.#isWriting = true;
-    this.#writing = this.#write();
+    this.#loop.start();
   }
 
   async stop(): Promise<void> {
-    this.#isWriting = false;
-    await this.#writing;
+    await this.#loop.stop();
     this.#agent.destroy();
   }
 
@@ -67,14 +63,9 @@ export class TlsWriter {
     return lost.length;
   }
 
-  async #write(): Promise<void> {
-    while (this.#isWriting) {
-      await sleep(PAUSE_MS);
-      // No key is written twice, because a write that failed may still commit.
-      const key = `w${this.#keys++}`;
-      const response = await this.#call('put', { key: btoa(key) }).catch(() => undefined);
-      if (response !== undefined) this.#acknowledged.set(key, Number(response.header.revision));
-    }
+  async #write(key: string): Promise<void> {
+    const { header } = await this.#call('put', { key: btoa(key) });
+    this.#acknowledged.set(key, Number(header.revision));
   }
 
   async #call(method: string, body: object): Promise<Response> {

@@ -87,14 +87,14 @@ async function checkOwnPlane(kind: ServerKind, binaries: Binaries): Promise<Chec
   try {
     const killEveryMs = Number(values['kill-every']) * 1000;
     if (killEveryMs > 0) plane.store.beginKilling(killEveryMs);
-    const results = await checkCluster(kind, plane.access, {
+    const results = await checkCluster(kind, plane.launcher.access, {
       eventTtlMs: OWN_PLANE.eventTtlSeconds * 1000,
       compactionMs: OWN_PLANE.compactionSeconds * 4000 + Number(values.patience) * 1000,
       without: missingIn(binaries),
     });
     await plane.store.endKilling();
     if (killEveryMs > 0) log(`members were killed ${plane.store.kills} times`);
-    for (const name of plane.ended) log(`${name} has exited:\n${plane.logTail(name)}`);
+    for (const name of plane.launcher.ended) log(`${name} has exited:\n${plane.launcher.logTail(name)}`);
     return results;
   } finally {
     await plane.stop();

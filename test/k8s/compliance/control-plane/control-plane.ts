@@ -1,15 +1,9 @@
 /** A local control plane with simulated nodes, run from binaries on the store under test. */
-import { join } from 'node:path';
-import { type Authority, CertificateFolder, type Issued } from '../../../support/certificates.ts';
-import { freePort } from '../../../support/free-port.ts';
+import { PlaneLauncher } from '../../../support/plane-launcher.ts';
 import type { ServerKind } from '../../../support/server-process.ts';
-import { until } from '../../../support/until.ts';
-import { KubeClient } from '../kube-client.ts';
-import type { Access } from '../kubeconfig.ts';
+import type { KubeClient } from '../kube-client.ts';
 import type { Binaries } from './binaries.ts';
-import { Component } from './component.ts';
 import { KubeletSimulator } from './kubelet-simulator.ts';
-import { servingFlags, TOKEN } from './serving-flags.ts';
 import { Store } from './store.ts';
 
 export interface ControlPlaneOptions {
@@ -23,7 +17,6 @@ export interface ControlPlaneOptions {
 }
 
 const NODES = ['node-1', 'node-2'];
-const START_TIMEOUT_MS = 300_000;
 /** Long timeouts, so that the controllers keep their leases on a busy machine. */
 const LONG_ELECTION_FLAGS = [
   '--leader-elect-lease-duration=120s',
@@ -32,36 +25,20 @@ const LONG_ELECTION_FLAGS = [
 ];
 
 export class ControlPlane {
-  readonly access: Access;
-  /** The path of the administrator's kubeconfig. */
-  readonly kubeconfig: string;
+  readonly launcher: PlaneLauncher;
   readonly store: Store;
   /** `store`, and then those of the overrides. */
   readonly stores: Store[];
   readonly client: KubeClient;
-  readonly #folder: CertificateFolder;
-  readonly #accounts: Issued;
-  readonly #components: Component[] = [];
   #nodes: KubeletSimulator | undefined;
 
   static async start(options: ControlPlaneOptions): Promise<ControlPlane> {
-    const folder = new CertificateFolder();
-    const authority = await folder.authority('compliance');
-    const store = await Store.start(options.store, options.members, authority);
-    const port = await freePort();
-    const access: Access = {
-      server: `https://127.0.0.1:${port}`,
-      ca: Buffer.from(authority.cert),
-      token: TOKEN,
-    };
-    const accounts = await authority.issue('service-accounts');
-    const kubeconfig = folder.write('kubeconfig', kubeconfigFor(access.server, authority.caFile));
-    const plane = new ControlPlane(folder, store, access, accounts, kubeconfig);
+    const launcher = await PlaneLauncher.create();
+    const plane = new ControlPlane(launcher, await Store.start(options.store, options.members, launcher.authority));
     try {
-      await plane.#startApiServer(port, authority, options);
-      plane.#startControllers(options.binaries, authority.caFile);
-      const identity = await authority.issue('kubelet');
-      plane.#nodes = await KubeletSimulator.start(plane.client, NODES, identity);
+      await plane.#startApiServer(options);
+      plane.#startControllers(options.binaries);
+      plane.#nodes = await KubeletSimulator.start(plane.client, NODES, await launcher.authority.issue('kubelet'));
       return plane;
     } catch (error) {
       await plane.stop();
@@ -69,92 +46,64 @@ export class ControlPlane {
     }
   }
 
-  private constructor(folder: CertificateFolder, store: Store, access: Access, accounts: Issued, kubeconfig: string) {
-    this.#folder = folder;
-    this.#accounts = accounts;
+  private constructor(launcher: PlaneLauncher, store: Store) {
+    this.launcher = launcher;
     this.store = store;
     this.stores = [store];
-    this.access = access;
-    this.kubeconfig = kubeconfig;
-    this.client = new KubeClient(access);
-  }
-
-  /** The names of the components that have exited unexpectedly. */
-  get ended(): string[] {
-    return this.#components.filter(({ running }) => !running).map(({ name }) => name);
-  }
-
-  logTail(name: string): string {
-    return this.#components.find((component) => component.name === name)?.logTail() ?? '';
+    this.client = launcher.client;
   }
 
   async stop(): Promise<void> {
     await this.#nodes?.stop();
-    this.client.close();
-    for (const component of this.#components.reverse()) await component.stop();
+    await this.launcher.stop();
     await Promise.all(this.stores.map((store) => store.stop()));
-    this.#folder.remove();
   }
 
-  async #startApiServer(port: number, authority: Authority, options: ControlPlaneOptions): Promise<void> {
+  async #startApiServer(options: ControlPlaneOptions): Promise<void> {
+    const { authority } = this.launcher;
     const storeClient = await authority.issue('apiserver-etcd-client', { usages: ['client'] });
-    this.#start('kube-apiserver', options.binaries.apiServer, [
+    await this.launcher.startApiServer(options.binaries.apiServer, [
       `--etcd-servers=${this.store.urls}`,
-      ...(await this.#startOverrides(authority, options)),
+      ...(await this.#startOverrides(options)),
       `--etcd-cafile=${authority.caFile}`,
       `--etcd-certfile=${storeClient.certFile}`,
       `--etcd-keyfile=${storeClient.keyFile}`,
       `--etcd-compaction-interval=${options.compactionSeconds}s`,
       `--event-ttl=${options.eventTtlSeconds}s`,
-      ...(await servingFlags(this.#folder, authority, this.#accounts, port)),
+      '--authorization-mode=RBAC',
+      '--allow-privileged',
     ]);
-    await until('kube-apiserver is ready, or has exited', () => this.#isReadyOrEnded(), START_TIMEOUT_MS);
-    for (const name of this.ended) throw new Error(`${name} has exited:\n${this.logTail(name)}`);
   }
 
   /** Resolves to the API server's flags for them. */
-  async #startOverrides(authority: Authority, { store: kind, overrides }: ControlPlaneOptions): Promise<string[]> {
+  async #startOverrides({ store: kind, overrides }: ControlPlaneOptions): Promise<string[]> {
     if (overrides === undefined) return [];
     const entries: string[] = [];
     for (const entry of overrides.split(',')) {
       const [resource, urls = ''] = entry.split('#');
-      const store = await Store.start(kind, urls.split(';').length, authority);
+      const store = await Store.start(kind, urls.split(';').length, this.launcher.authority);
       this.stores.push(store);
       entries.push(`${resource}#${store.urls.replaceAll(',', ';')}`);
     }
     return [`--etcd-servers-overrides=${entries.join(',')}`];
   }
 
-  async #isReadyOrEnded(): Promise<boolean> {
-    return this.ended.length > 0 || (await this.client.text('/readyz')) === 'ok';
-  }
-
-  #startControllers({ controllerManager, scheduler }: Binaries, caFile: string): void {
-    const common = [`--kubeconfig=${this.kubeconfig}`, '--secure-port=0', '--profiling=false', ...LONG_ELECTION_FLAGS];
+  #startControllers({ controllerManager, scheduler }: Binaries): void {
+    const { launcher } = this;
+    const common = [
+      `--kubeconfig=${launcher.kubeconfig}`,
+      '--secure-port=0',
+      '--profiling=false',
+      ...LONG_ELECTION_FLAGS,
+    ];
     if (controllerManager !== undefined) {
-      this.#start('kube-controller-manager', controllerManager, [
+      launcher.start('kube-controller-manager', controllerManager, [
         ...common,
-        `--service-account-private-key-file=${this.#accounts.keyFile}`,
-        `--root-ca-file=${caFile}`,
+        `--service-account-private-key-file=${launcher.accounts.keyFile}`,
+        `--root-ca-file=${launcher.authority.caFile}`,
         '--node-monitor-grace-period=300s',
       ]);
     }
-    if (scheduler !== undefined) this.#start('kube-scheduler', scheduler, common);
+    if (scheduler !== undefined) launcher.start('kube-scheduler', scheduler, common);
   }
-
-  #start(name: string, file: string, args: readonly string[]): void {
-    this.#components.push(new Component(name, file, args, join(this.#folder.dir, `${name}.log`)));
-  }
-}
-
-/** JSON is valid YAML. */
-function kubeconfigFor(server: string, caFile: string): string {
-  return JSON.stringify({
-    apiVersion: 'v1',
-    kind: 'Config',
-    clusters: [{ name: 'c', cluster: { server, 'certificate-authority': caFile } }],
-    users: [{ name: 'u', user: { token: TOKEN } }],
-    contexts: [{ name: 'x', context: { cluster: 'c', user: 'u' } }],
-    'current-context': 'x',
-  });
 }
