@@ -11,13 +11,9 @@ export async function saveSnapshot(
   fill: (client: RawClient) => Promise<void>,
 ): Promise<string> {
   const path = join(directory, 'initial.db');
-  const cluster = await TestCluster.start([kind]);
-  try {
-    const { client, server } = await cluster.leader();
-    await fill(client);
-    await quorateOutput('snapshot', 'save', path, `--endpoints=${server.endpoint}`);
-    return path;
-  } finally {
-    await cluster.stop();
-  }
+  await using cluster = await TestCluster.start([kind]);
+  const { client, server } = await cluster.leader();
+  await fill(client);
+  await quorateOutput('snapshot', 'save', path, `--endpoints=${server.endpoint}`);
+  return path;
 }

@@ -406,6 +406,7 @@ function fileMethods(file: File): File {
     writeDurable: (bytes, position) => file.writeDurable(bytes, position),
     writeDurableAsync: (bytes, position, done) => file.writeDurableAsync(bytes, position, done),
     close: () => file.close(),
+    [Symbol.dispose]: () => file.close(),
   };
 }
 

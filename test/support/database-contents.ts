@@ -14,19 +14,15 @@ const files = new NodeFileSystem();
 
 /** Every row by bucket, as text. */
 export function bucketsOf(path: string): Record<string, Record<string, string>> {
-  const file = files.open(path, 'read');
-  try {
-    const reader = new DatabaseReader(file);
-    const buckets: Record<string, Record<string, string>> = {};
-    for (const [name, bucket] of reader.buckets()) {
-      const rows: Record<string, string> = {};
-      for (const { key, value } of reader.rows(bucket)) rows[latin1(key)] = latin1(value);
-      buckets[name] = rows;
-    }
-    return buckets;
-  } finally {
-    file.close();
+  using file = files.open(path, 'read');
+  const reader = new DatabaseReader(file);
+  const buckets: Record<string, Record<string, string>> = {};
+  for (const [name, bucket] of reader.buckets()) {
+    const rows: Record<string, string> = {};
+    for (const { key, value } of reader.rows(bucket)) rows[latin1(key)] = latin1(value);
+    buckets[name] = rows;
   }
+  return buckets;
 }
 
 /** Every WAL record except the CRC records. */

@@ -591,6 +591,10 @@ class MemoryFile implements File {
     this.#closed = true;
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   #put(bytes: Uint8Array, position: number): void {
     const fault = this.#disk.faults.write;
     if (fault === undefined || fault.afterBytes >= bytes.length) {

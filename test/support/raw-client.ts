@@ -92,6 +92,10 @@ export class RawClient {
     this.#client.close();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   /** Waits until the connection is up. */
   async ready(timeoutMs = WAIT_MS): Promise<void> {
     await new Promise<void>((resolve, reject) => {

@@ -29,15 +29,11 @@ export class StoredSnapshots {
 
   /** Throws where the file is damaged. */
   read({ name }: SnapFileName): Snapshot {
-    const file = this.#fs.open(`${this.#dir}/${name}`, 'read');
-    try {
-      const bytes = new Uint8Array(file.size());
-      const { crc, data } = decodeEnvelope(bytes.subarray(0, file.read(bytes, 0)));
-      if (data.length === 0 || crc32c(0, data) !== crc) throw new Error(`${name}: the checksum is wrong`);
-      return decodeSnapshot(data);
-    } finally {
-      file.close();
-    }
+    using file = this.#fs.open(`${this.#dir}/${name}`, 'read');
+    const bytes = new Uint8Array(file.size());
+    const { crc, data } = decodeEnvelope(bytes.subarray(0, file.read(bytes, 0)));
+    if (data.length === 0 || crc32c(0, data) !== crc) throw new Error(`${name}: the checksum is wrong`);
+    return decodeSnapshot(data);
   }
 
   /** Returns undefined if there is no snapshot. */

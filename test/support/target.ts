@@ -49,6 +49,10 @@ export class Target {
     await this.server.stop();
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   /** True when the target reports `minimum` (e.g. `3.6` or `3.6.6`) or later. */
   atLeast(minimum: string): boolean {
     const own = this.version.split(/[.+-]/).map(Number);

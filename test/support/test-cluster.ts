@@ -105,6 +105,10 @@ export class TestCluster extends Cluster<ClusterMember> {
     await this.removeData();
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   /** A peer URL for a member that is yet to be added. */
   async newPeerUrl(): Promise<string> {
     const address = await this.#place(`m${this.#names + 1}`);

@@ -41,7 +41,7 @@ export function parseInitialCluster(text: string): InitialMember[] {
   for (const item of text.split(/,\s*/)) {
     if (item === '') continue;
     const [, name = item, url = ''] = /^([^=]*)=(.*)$/s.exec(item) ?? [];
-    urlsByName.set(name, [...(urlsByName.get(name) ?? []), peerUrl(url, item, text)]);
+    urlsByName.getOrInsert(name, []).push(peerUrl(url, item, text));
   }
   return Array.from(urlsByName, ([name, urls]) => ({ name, peerURLs: [...new Set(urls)].sort() }));
 }

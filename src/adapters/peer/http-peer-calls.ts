@@ -200,10 +200,10 @@ export class HttpPeerCalls implements PeerCalls {
         read: (response) => (response.status === 404 ? undefined : decodeResults(okBody(response), ids.length)),
       });
     const kind = `${path} ${confirmingTerm}`;
-    const batcher =
-      this.#batchers.byKind.get(kind) ?? new LeaseBatcher({ clock: this.#options.clock, sendBatch, sendOne });
-    this.#batchers.byKind.set(kind, batcher);
-    return batcher;
+    return this.#batchers.byKind.getOrInsertComputed(
+      kind,
+      () => new LeaseBatcher({ clock: this.#options.clock, sendBatch, sendOne }),
+    );
   }
 
   #renewOne(urls: readonly string[], id: bigint, confirmingTerm: number | undefined): Promise<LeaseTimes> {

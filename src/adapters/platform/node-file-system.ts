@@ -216,6 +216,10 @@ class NodeFile implements File {
     if (this.#underWay === 0) this.#closeNow();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   #readOnce(into: Uint8Array, position: number): number {
     try {
       return fs.readSync(this.#fd, into, 0, into.length, position);

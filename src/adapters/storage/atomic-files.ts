@@ -9,13 +9,9 @@ const STEP_BYTES = 32 * CHUNK_BYTES;
 const ZEROS = Buffer.alloc(CHUNK_BYTES);
 
 export function readFileBytes(files: FileSystem, path: string): Uint8Array {
-  const file = files.open(path, 'read');
-  try {
-    const bytes = new Uint8Array(file.size());
-    return bytes.subarray(0, file.read(bytes, 0));
-  } finally {
-    file.close();
-  }
+  using file = files.open(path, 'read');
+  const bytes = new Uint8Array(file.size());
+  return bytes.subarray(0, file.read(bytes, 0));
 }
 
 /** Replaces the file's contents atomically and durably. */
@@ -40,26 +36,22 @@ export function copySparse(files: FileSystem, from: string, to: string): void {
 /** copySparse in short steps, each of which ends with a sync. */
 export function* copySparseInSteps(files: FileSystem, from: string, to: string): Work<void> {
   removeIfThere(files, to);
-  const source = files.open(from, 'read');
+  using source = files.open(from, 'read');
+  const target = files.open(to, 'create');
   try {
-    const target = files.open(to, 'create');
-    try {
-      const size = source.size();
-      target.truncate(size);
-      const buffer = new Uint8Array(Math.min(CHUNK_BYTES, size));
-      for (let at = 0; at < size; at += CHUNK_BYTES) {
-        const chunk = buffer.subarray(0, source.read(buffer, at));
-        if (!ZEROS.subarray(0, chunk.length).equals(chunk)) target.write(chunk, at);
-        if ((at + CHUNK_BYTES) % STEP_BYTES !== 0) continue;
-        target.sync();
-        yield 1;
-      }
+    const size = source.size();
+    target.truncate(size);
+    const buffer = new Uint8Array(Math.min(CHUNK_BYTES, size));
+    for (let at = 0; at < size; at += CHUNK_BYTES) {
+      const chunk = buffer.subarray(0, source.read(buffer, at));
+      if (!ZEROS.subarray(0, chunk.length).equals(chunk)) target.write(chunk, at);
+      if ((at + CHUNK_BYTES) % STEP_BYTES !== 0) continue;
       target.sync();
-    } finally {
-      target.close();
+      yield 1;
     }
+    target.sync();
   } finally {
-    source.close();
+    target.close();
   }
 }
 
@@ -90,11 +82,7 @@ export function removeCompanions(files: FileSystem, dir: string, name: string): 
 }
 
 export function fileStartsWith(files: FileSystem, path: string, beginning: Uint8Array): boolean {
-  const file = files.open(path, 'read');
-  try {
-    const found = new Uint8Array(beginning.length);
-    return file.read(found, 0) === found.length && equalBytes(found, beginning);
-  } finally {
-    file.close();
-  }
+  using file = files.open(path, 'read');
+  const found = new Uint8Array(beginning.length);
+  return file.read(found, 0) === found.length && equalBytes(found, beginning);
 }

@@ -33,13 +33,9 @@ export function withFileKind(problem: string, files: FileSystem, path: string): 
 }
 
 function readHead(files: FileSystem, path: string): Buffer {
-  const file = files.open(path, 'read');
-  try {
-    const head = Buffer.alloc(HEAD_BYTES);
-    return head.subarray(0, file.read(head, 0));
-  } finally {
-    file.close();
-  }
+  using file = files.open(path, 'read');
+  const head = Buffer.alloc(HEAD_BYTES);
+  return head.subarray(0, file.read(head, 0));
 }
 
 function kindOf(path: string, head: Buffer): string | undefined {

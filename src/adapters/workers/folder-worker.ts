@@ -62,14 +62,10 @@ async function serve(request: FolderApi['request'], onProgress: () => void): Pro
 
 /** Objects are immutable, so no file needs to stay open between requests. */
 async function readChunk(name: string, offset: number): Promise<FolderChunk> {
-  const file = await open(join(fileURLToPath(url), name));
-  try {
-    const left = (await file.stat()).size - offset;
-    const bytes = new Uint8Array(Math.min(CHUNK_BYTES, left));
-    const { bytesRead } = await file.read(bytes, 0, bytes.length, offset);
-    if (bytesRead === 0 && left > 0) throw new Error(`${name} ends before its size`);
-    return { bytes: bytes.subarray(0, bytesRead), isLast: bytesRead === left };
-  } finally {
-    await file.close();
-  }
+  await using file = await open(join(fileURLToPath(url), name));
+  const left = (await file.stat()).size - offset;
+  const bytes = new Uint8Array(Math.min(CHUNK_BYTES, left));
+  const { bytesRead } = await file.read(bytes, 0, bytes.length, offset);
+  if (bytesRead === 0 && left > 0) throw new Error(`${name} ends before its size`);
+  return { bytes: bytes.subarray(0, bytesRead), isLast: bytesRead === left };
 }

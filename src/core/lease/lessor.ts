@@ -225,11 +225,9 @@ export class Lessor {
       run();
       return () => {};
     }
-    let waiting = this.#waiting.get(id);
-    if (waiting === undefined) this.#waiting.set(id, (waiting = new Set()));
     /** A wrapper, so that the same `run` can be registered twice. */
     const once = (): void => run();
-    const set = waiting.add(once);
+    const set = this.#waiting.getOrInsertComputed(id, () => new Set()).add(once);
     return () => {
       set.delete(once);
       if (set.size === 0 && this.#waiting.get(id) === set) this.#waiting.delete(id);

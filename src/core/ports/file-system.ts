@@ -42,7 +42,8 @@ export type FileCreated = (error: Error | undefined, file?: File) => void;
 /** read: must exist. write: must exist, read and write. create: must not exist, read and write. */
 export type OpenMode = 'read' | 'write' | 'create';
 
-export interface File {
+/** Open a file with `using` only to read it. After a failed write, closing may fail too, and would hide the error's code. */
+export interface File extends Disposable {
   /**
    * Takes an exclusive lock on the file, against this process and others, until this handle is closed. Returns false if
    * another handle has the lock. Throws if the file system has no locks. The file must be open for writing,

@@ -18,7 +18,7 @@ export function addDebugEndpoints(routes: Routes, member: LocalMember, withProfi
   };
   routes.exact('/debug/vars', varsHandler(vars));
   if (!withProfiles) return;
-  const load = async () => new (await import('#adapters/observability/inspector-profiler.ts')).InspectorProfiler();
+  const load = async () => new (await import('#adapters/observability/v8-profiler.ts')).V8Profiler();
   addProfiles(routes, { load, commandLine, whyNotRoot: (authorization) => whyNotRoot(member, authorization) });
 }
 

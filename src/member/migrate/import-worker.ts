@@ -9,20 +9,16 @@ import { fillFromSource } from './import-source.ts';
 serveCalls<ImportApi>(async (task, call) => {
   const files = new NodeFileSystem();
   const filled = openDatabase({ path: task.target, noSync: true, noJournal: true });
-  const made = files.open(task.target, 'read');
+  using made = files.open(task.target, 'read');
+  const sync = new BackgroundSync(made);
   try {
-    const sync = new BackgroundSync(made);
-    try {
-      await fillFromSource(files, task, filled, (doneShare) => {
-        call.signal.throwIfAborted();
-        sync.begin();
-        call.report(doneShare);
-      });
-    } finally {
-      filled.close();
-    }
-    await sync.end();
+    await fillFromSource(files, task, filled, (doneShare) => {
+      call.signal.throwIfAborted();
+      sync.begin();
+      call.report(doneShare);
+    });
   } finally {
-    made.close();
+    filled.close();
   }
+  await sync.end();
 });

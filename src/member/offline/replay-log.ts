@@ -113,22 +113,18 @@ async function* parted(entries: DatabaseWithLog['entries'], bytesMax: () => numb
 
 /** The applied index, term and membership recorded in the database. */
 function startOf(path: string): SnapshotMarkInit {
-  const file = new NodeFileSystem().open(path, 'read');
-  try {
-    const reader = new DatabaseReader(file);
-    const meta = reader.buckets().get('meta');
-    if (meta === undefined) throw new DatabaseError('not a database of etcd');
-    const rows = new Map([...reader.rows(meta)].map(({ key, value }) => [Buffer.from(key).toString('latin1'), value]));
-    const [index, term] = [rows.get(APPLIED.index), rows.get(APPLIED.term)];
-    if (index?.length !== 8 || term?.length !== 8) throw new DatabaseError('the database has no applied index or term');
-    return {
-      index: getUint64BE(index, 0),
-      term: getUint64BE(term, 0),
-      confState: decodeConfState(rows.get(APPLIED.confState)),
-    };
-  } finally {
-    file.close();
-  }
+  using file = new NodeFileSystem().open(path, 'read');
+  const reader = new DatabaseReader(file);
+  const meta = reader.buckets().get('meta');
+  if (meta === undefined) throw new DatabaseError('not a database of etcd');
+  const rows = new Map([...reader.rows(meta)].map(({ key, value }) => [Buffer.from(key).toString('latin1'), value]));
+  const [index, term] = [rows.get(APPLIED.index), rows.get(APPLIED.term)];
+  if (index?.length !== 8 || term?.length !== 8) throw new DatabaseError('the database has no applied index or term');
+  return {
+    index: getUint64BE(index, 0),
+    term: getUint64BE(term, 0),
+    confState: decodeConfState(rows.get(APPLIED.confState)),
+  };
 }
 
 /** Writes a WAL with only `part`, for a database that is at `start`. Resolves to the WAL's end. */

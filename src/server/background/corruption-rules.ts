@@ -59,9 +59,7 @@ export function compactionVerdict(self: bigint, own: CompactionHash, peers: read
     if (response?.compactRevision !== own.compactRevision) continue;
     responded++;
     const hash = agree(own, response.hash) ? own.hash : response.hash;
-    const ids = idsByHash.get(hash);
-    if (ids === undefined) idsByHash.set(hash, [id]);
-    else ids.push(id);
+    idsByHash.getOrInsert(hash, []).push(id);
   }
   if (idsByHash.size === 1) return { corrupt: [], isConclusive: responded === peers.length };
   const quorum = Math.floor((peers.length + 1) / 2) + 1;

@@ -37,11 +37,7 @@ export class CrashingMember {
   }
 
   async withClient<T>(use: (client: RawClient) => Promise<T>, server = this.server): Promise<T> {
-    const client = new RawClient(server.endpoint);
-    try {
-      return await use(client);
-    } finally {
-      client.close();
-    }
+    using client = new RawClient(server.endpoint);
+    return await use(client);
   }
 }

@@ -118,12 +118,8 @@ export class SoleMember {
   }
 
   async withClient<T>(body: (client: RawClient) => Promise<T>): Promise<T> {
-    const client = new RawClient(this.server.endpoint);
-    try {
-      return await body(client);
-    } finally {
-      client.close();
-    }
+    using client = new RawClient(this.server.endpoint);
+    return await body(client);
   }
 }
 

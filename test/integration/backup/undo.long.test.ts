@@ -152,20 +152,16 @@ test('`undo` refuses a damaged or incomplete backup instead of restoring an olde
 });
 
 test("`undo` refuses another cluster's backup, even with the same cluster ID, unless --allow-other-cluster is given", async () => {
-  const other = await Target.start('quorate', { flags: PEER });
-  try {
-    expect(other.clusterId).toBe(own.clusterId);
-    const args = ['--prefix=app/', `--to-revision=${before}`, '--apply'];
-    expect((await undo(other, ...args, generation)).error).toContain(`has not reached revision ${before}`);
-    await other.client.put({ key: 'witness', value: 'other' });
-    for (let i = 0; i < before; i++) await other.client.put({ key: 'x' });
-    await other.client.compact({ revision: before + 1 });
-    expect((await undo(other, ...args)).error).toMatch(new RegExp(`is not writing to this backup.*${generation}`));
-    expect((await undo(other, ...args, generation)).error).toContain('they disagree about witness');
-    expect(await countOf(other)).toBe(0);
-    expect((await undo(other, ...args, generation, '--allow-other-cluster')).exitCode).toBe(0);
-    expect(await countOf(other)).toBe(KEYS);
-  } finally {
-    await other.stop();
-  }
+  await using other = await Target.start('quorate', { flags: PEER });
+  expect(other.clusterId).toBe(own.clusterId);
+  const args = ['--prefix=app/', `--to-revision=${before}`, '--apply'];
+  expect((await undo(other, ...args, generation)).error).toContain(`has not reached revision ${before}`);
+  await other.client.put({ key: 'witness', value: 'other' });
+  for (let i = 0; i < before; i++) await other.client.put({ key: 'x' });
+  await other.client.compact({ revision: before + 1 });
+  expect((await undo(other, ...args)).error).toMatch(new RegExp(`is not writing to this backup.*${generation}`));
+  expect((await undo(other, ...args, generation)).error).toContain('they disagree about witness');
+  expect(await countOf(other)).toBe(0);
+  expect((await undo(other, ...args, generation, '--allow-other-cluster')).exitCode).toBe(0);
+  expect(await countOf(other)).toBe(KEYS);
 });

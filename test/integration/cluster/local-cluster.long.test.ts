@@ -64,12 +64,8 @@ class LocalCluster {
 }
 
 async function withClient<T>(endpoint: string, use: (client: RawClient) => Promise<T>): Promise<T> {
-  const client = new RawClient(endpoint);
-  try {
-    return await use(client);
-  } finally {
-    client.close();
-  }
+  using client = new RawClient(endpoint);
+  return await use(client);
 }
 
 async function read(endpoint: string, key: string): Promise<string[]> {

@@ -69,12 +69,8 @@ describe.skipIf(lacks(ETCD))('snapshot commands', () => {
   });
 
   async function withClient<T>(server: ServerProcess, body: (client: RawClient) => Promise<T>): Promise<T> {
-    const other = new RawClient(server.endpoint);
-    try {
-      return await body(other);
-    } finally {
-      other.close();
-    }
+    using other = new RawClient(server.endpoint);
+    return await body(other);
   }
 
   function snapshotOf(name: string): string {

@@ -129,14 +129,10 @@ describeTargets('undo', (target) => {
 });
 
 test('an undo plan warns if the keys to restore lie under a prefix quota that is full', async () => {
-  const target = await Target.start('quorate', { flags: ['--prefix-quota=/q/=2keys'] });
-  try {
-    const args = ['undo', '--prefix=/q/old/', `--to-revision=${await putAll(target, ['/q/old/a'])}`];
-    await target.client.deleteRange(under('/q/'));
-    expect((await run(target, ...args)).error).toBe('');
-    await putAll(target, ['/q/b', '/q/c']);
-    expect((await run(target, ...args)).error).toContain('the prefix quota of /q/ is 2 keys, of which 2 are used');
-  } finally {
-    await target.stop();
-  }
+  await using target = await Target.start('quorate', { flags: ['--prefix-quota=/q/=2keys'] });
+  const args = ['undo', '--prefix=/q/old/', `--to-revision=${await putAll(target, ['/q/old/a'])}`];
+  await target.client.deleteRange(under('/q/'));
+  expect((await run(target, ...args)).error).toBe('');
+  await putAll(target, ['/q/b', '/q/c']);
+  expect((await run(target, ...args)).error).toContain('the prefix quota of /q/ is 2 keys, of which 2 are used');
 });

@@ -29,12 +29,8 @@ describe.skipIf(lacks(ETCD))('quorate migrates an etcd data directory', () => {
   afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
   async function withClient<T>(server: ServerProcess, body: (client: RawClient) => Promise<T>): Promise<T> {
-    const client = new RawClient(server.endpoint);
-    try {
-      return await body(client);
-    } finally {
-      client.close();
-    }
+    using client = new RawClient(server.endpoint);
+    return await body(client);
   }
 
   async function ended(server: ServerProcess, signal: NodeJS.Signals): Promise<void> {
@@ -132,39 +128,35 @@ describe.skipIf(lacks(ETCD))('quorate migrates an etcd data directory', () => {
   });
 
   test('of one of three members, and rejoins that cluster', async () => {
-    const cluster = await TestCluster.start(['etcd', 'etcd', 'etcd'], ['--snapshot-count=50']);
-    try {
-      const member = (await cluster.followers())[0];
-      if (member === undefined) throw new Error('no follower');
-      const [other] = cluster.running.filter((one) => one !== member);
-      await writeRichData(member.client, { auth: false, alarm: false });
-      await ended(member.server, 'SIGKILL');
-      for (let i = 0; i < 20; i++) await other?.client.put({ key: `meanwhile ${i}`, value: 'x' });
+    await using cluster = await TestCluster.start(['etcd', 'etcd', 'etcd'], ['--snapshot-count=50']);
+    const member = (await cluster.followers())[0];
+    if (member === undefined) throw new Error('no follower');
+    const [other] = cluster.running.filter((one) => one !== member);
+    await writeRichData(member.client, { auth: false, alarm: false });
+    await ended(member.server, 'SIGKILL');
+    for (let i = 0; i < 20; i++) await other?.client.put({ key: `meanwhile ${i}`, value: 'x' });
 
-      const peer = [`--listen-peer-urls=${member.peerUrl}`, `--initial-advertise-peer-urls=${member.peerUrl}`];
-      const [name, dataDir] = [member.name, join(dir, 'member')];
-      spawnSync('cp', ['-r', member.server.dataDir, dataDir]);
-      const flags = [...peer, `--initial-cluster=${member.name}=${member.peerUrl}`];
-      const quorate = await startQuorate({ name, dataDir, flags, readyTimeoutMs: 60_000 });
-      await withClient(quorate, async (client) => {
-        const mine = async (): Promise<unknown> => readEverything(client, { auth: false });
-        expect(await mine()).toEqual(await readEverything(other?.client ?? client, { auth: false }));
-        expect((await client.status()).header.member_id).toBe(member.id);
-        await until('this member leads', async () => {
-          const { leader } = await client.status();
-          const leading = cluster.members.find(({ id }) => id === leader);
-          if (leader !== member.id) await leading?.client.moveLeader(member.id);
-          return leader === member.id;
-        });
-        await client.put({ key: 'led by quorate', value: 'x' });
-        const { members } = await client.memberList();
-        expect(members.length).toBe(3);
-        expect(await mine()).toEqual(await readEverything(other?.client ?? client, { auth: false }));
+    const peer = [`--listen-peer-urls=${member.peerUrl}`, `--initial-advertise-peer-urls=${member.peerUrl}`];
+    const [name, dataDir] = [member.name, join(dir, 'member')];
+    spawnSync('cp', ['-r', member.server.dataDir, dataDir]);
+    const flags = [...peer, `--initial-cluster=${member.name}=${member.peerUrl}`];
+    const quorate = await startQuorate({ name, dataDir, flags, readyTimeoutMs: 60_000 });
+    await withClient(quorate, async (client) => {
+      const mine = async (): Promise<unknown> => readEverything(client, { auth: false });
+      expect(await mine()).toEqual(await readEverything(other?.client ?? client, { auth: false }));
+      expect((await client.status()).header.member_id).toBe(member.id);
+      await until('this member leads', async () => {
+        const { leader } = await client.status();
+        const leading = cluster.members.find(({ id }) => id === leader);
+        if (leader !== member.id) await leading?.client.moveLeader(member.id);
+        return leader === member.id;
       });
-      await quorate.stop();
-    } finally {
-      await cluster.stop();
-    }
+      await client.put({ key: 'led by quorate', value: 'x' });
+      const { members } = await client.memberList();
+      expect(members.length).toBe(3);
+      expect(await mine()).toEqual(await readEverything(other?.client ?? client, { auth: false }));
+    });
+    await quorate.stop();
   });
 });
 

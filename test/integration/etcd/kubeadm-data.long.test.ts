@@ -69,12 +69,8 @@ describe.skipIf(lacks(ETCD))('the etcd member of a kubeadm control plane', () =>
       Buffer.from(apiserver.key),
       Buffer.from(apiserver.cert),
     );
-    const client = new RawClient(server.endpoint, {}, credentials);
-    try {
-      return await body(client);
-    } finally {
-      client.close();
-    }
+    using client = new RawClient(server.endpoint, {}, credentials);
+    return await body(client);
   }
 
   /** Writes what kube-apiserver would: created, updated and deleted objects, leased events, and compactions. */

@@ -219,11 +219,7 @@ async function downgrade(endpoint: string, version: string): Promise<void> {
 }
 
 async function hashOf(endpoint: string): Promise<{ hash: number; revision: bigint }> {
-  const client = new RawClient(endpoint);
-  try {
-    const { header } = await client.range({ key: 'any' });
-    return { hash: (await client.hashKv(header.revision)).hash, revision: header.revision };
-  } finally {
-    client.close();
-  }
+  using client = new RawClient(endpoint);
+  const { header } = await client.range({ key: 'any' });
+  return { hash: (await client.hashKv(header.revision)).hash, revision: header.revision };
 }

@@ -45,31 +45,27 @@ describe('/log/level', () => {
 
   it('requires root while authentication is enabled', async () => {
     server = await startQuorate({ flags: ['--open-log-level'] });
-    const client = new RawClient(server.endpoint);
-    try {
-      const auth = new AuthClient(client);
-      await auth.addUser('root', 'r');
-      await auth.call('UserGrantRole', { user: 'root', role: 'root' });
-      await auth.addUser('ann', 'a');
-      await auth.call('AuthEnable');
-      const token = async (name: string) =>
-        (await auth.call<{ token: string }>('Authenticate', { name, password: name[0] })).token;
-      expect(await ask('PUT', DEBUG)).toEqual([403, { error: 'etcdserver: user name is empty' }]);
-      expect(await ask('PUT', DEBUG, { Authorization: 'no.1' })).toEqual([
-        403,
-        { error: 'etcdserver: invalid auth token' },
-      ]);
-      expect(await ask('PUT', DEBUG, { Authorization: await token('ann') })).toEqual([
-        403,
-        { error: 'etcdserver: permission denied' },
-      ]);
-      expect(await ask('PUT', DEBUG, { Authorization: await token('root') })).toEqual([200, { level: 'debug' }]);
-      expect(await ask('GET', undefined, { Authorization: `Bearer ${await token('root')}` })).toEqual([
-        200,
-        { level: 'debug' },
-      ]);
-    } finally {
-      client.close();
-    }
+    using client = new RawClient(server.endpoint);
+    const auth = new AuthClient(client);
+    await auth.addUser('root', 'r');
+    await auth.call('UserGrantRole', { user: 'root', role: 'root' });
+    await auth.addUser('ann', 'a');
+    await auth.call('AuthEnable');
+    const token = async (name: string) =>
+      (await auth.call<{ token: string }>('Authenticate', { name, password: name[0] })).token;
+    expect(await ask('PUT', DEBUG)).toEqual([403, { error: 'etcdserver: user name is empty' }]);
+    expect(await ask('PUT', DEBUG, { Authorization: 'no.1' })).toEqual([
+      403,
+      { error: 'etcdserver: invalid auth token' },
+    ]);
+    expect(await ask('PUT', DEBUG, { Authorization: await token('ann') })).toEqual([
+      403,
+      { error: 'etcdserver: permission denied' },
+    ]);
+    expect(await ask('PUT', DEBUG, { Authorization: await token('root') })).toEqual([200, { level: 'debug' }]);
+    expect(await ask('GET', undefined, { Authorization: `Bearer ${await token('root')}` })).toEqual([
+      200,
+      { level: 'debug' },
+    ]);
   });
 });

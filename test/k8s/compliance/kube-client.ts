@@ -46,6 +46,10 @@ export class KubeWatch extends StreamInbox<WatchEvent> {
   close(): void {
     this.#close();
   }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
 }
 
 /** The statuses of a server whose store is temporarily unavailable. */

@@ -129,27 +129,23 @@ export class Damage {
   #damageWal({ disk: { files }, name: member }: SimNode): boolean {
     const segments = presentSegments(files, WAL_DIR);
     const at = this.#below(2) === 0 ? segments.length - 1 : this.#below(segments.length);
-    const file = files.open(`${WAL_DIR}/${segments[at]?.name}`, 'write');
-    try {
-      const groups = [0];
-      for (
-        let next = findGroup(file, FRAME_ALIGN_BYTES);
-        next !== undefined;
-        next = findGroup(file, next + FRAME_ALIGN_BYTES)
-      )
-        groups.push(next);
-      const end = groups.at(at === segments.length - 1 ? -2 : -1) ?? 0;
-      if (end === 0) return false;
-      // Damage near the end is more likely to hit entries that the database lacks.
-      const start = end - 1 - this.#below(this.#below(2) === 0 ? end : Math.min(end, 400));
-      const bytes = new Uint8Array(Math.min(end - start, 1 + this.#below(600)));
-      file.read(bytes, start);
-      file.writeDurable(this.#corrupted(bytes), start);
-      this.#world.line(`${segments[at]?.name} of ${member} is damaged at ${start}`);
-      return true;
-    } finally {
-      file.close();
-    }
+    using file = files.open(`${WAL_DIR}/${segments[at]?.name}`, 'write');
+    const groups = [0];
+    for (
+      let next = findGroup(file, FRAME_ALIGN_BYTES);
+      next !== undefined;
+      next = findGroup(file, next + FRAME_ALIGN_BYTES)
+    )
+      groups.push(next);
+    const end = groups.at(at === segments.length - 1 ? -2 : -1) ?? 0;
+    if (end === 0) return false;
+    // Damage near the end is more likely to hit entries that the database lacks.
+    const start = end - 1 - this.#below(this.#below(2) === 0 ? end : Math.min(end, 400));
+    const bytes = new Uint8Array(Math.min(end - start, 1 + this.#below(600)));
+    file.read(bytes, start);
+    file.writeDurable(this.#corrupted(bytes), start);
+    this.#world.line(`${segments[at]?.name} of ${member} is damaged at ${start}`);
+    return true;
   }
 
   /** Flips a bit, or zeroes all bytes. */

@@ -49,11 +49,8 @@ export class ClusterClient implements ClusterApi {
 
   async observe(endpoints: readonly string[], wantedId?: string): Promise<ClusterView> {
     const probes = new Map<string, Promise<Probe | string>>();
-    const probeOnce = (url: string): Promise<Probe | string> => {
-      const probe = probes.get(url) ?? this.#probe(url).catch(messageOf);
-      probes.set(url, probe);
-      return probe;
-    };
+    const probeOnce = (url: string): Promise<Probe | string> =>
+      probes.getOrInsertComputed(url, () => this.#probe(url).catch(messageOf));
     const probeAll = (urls: readonly string[]): Promise<(Probe | string)[]> => Promise.all(urls.map(probeOnce));
     const responding = (all: readonly (Probe | string)[]): Probe[] => all.filter((each) => typeof each === 'object');
     const given = await probeAll([...new Set(endpoints)]);

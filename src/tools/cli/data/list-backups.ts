@@ -174,7 +174,7 @@ function clockJumpsOf(generation: Generation): Map<StoredSnapshot | undefined, C
     if (first === undefined || Math.abs(jumpMs) <= JUMP_TOLERANCE_MS) continue;
     const snapshot = snapshots.findLast(({ end }) => end.index <= first.index) ?? snapshots[0];
     const [from, to] = [new Date(fromMs - jumpMs).toISOString(), new Date(fromMs).toISOString()];
-    jumps.set(snapshot, [...(jumps.get(snapshot) ?? []), { revision: first.revision, from, to }]);
+    jumps.getOrInsert(snapshot, []).push({ revision: first.revision, from, to });
   }
   return jumps;
 }

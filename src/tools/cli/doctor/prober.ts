@@ -73,9 +73,7 @@ export class Prober {
   probe(routes: readonly Route[]): Promise<Probe> {
     const { target, isTls } = routes[0] as Route;
     const key = `${target} ${isTls}`;
-    const probe = this.#probes.get(key) ?? this.#probe(routes);
-    this.#probes.set(key, probe);
-    return probe;
+    return this.#probes.getOrInsertComputed(key, () => this.#probe(routes));
   }
 
   close(): void {

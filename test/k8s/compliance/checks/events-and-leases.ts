@@ -30,22 +30,18 @@ export const eventChecks: readonly Check[] = [
     run: async (context) => {
       const ttlMs = context.eventTtlMs ?? 0;
       const { metadata } = await context.client.list(events(context));
-      const watch = await context.other.watch(events(context), {
+      using watch = await context.other.watch(events(context), {
         resourceVersion: metadata.resourceVersion,
         fieldSelector: 'metadata.name=short-lived',
       });
-      try {
-        const beganMs = performance.now();
-        await createEvent(context, 'short-lived');
-        expectEqual((await watch.next(context.timeoutMs)).type, 'ADDED', 'the first watch event');
-        expectEqual((await watch.next(ttlMs * 2 + context.timeoutMs)).type, 'DELETED', 'the second watch event');
-        const livedMs = performance.now() - beganMs;
-        // Objects may share a lease that was granted a little earlier.
-        expectThat(livedMs > ttlMs * 0.5, `it lived for ${livedMs.toFixed(0)} ms of ${ttlMs}`);
-        expectThat(await isGone(context.client.get(`${events(context)}/short-lived`)), 'it is still there');
-      } finally {
-        watch.close();
-      }
+      const beganMs = performance.now();
+      await createEvent(context, 'short-lived');
+      expectEqual((await watch.next(context.timeoutMs)).type, 'ADDED', 'the first watch event');
+      expectEqual((await watch.next(ttlMs * 2 + context.timeoutMs)).type, 'DELETED', 'the second watch event');
+      const livedMs = performance.now() - beganMs;
+      // Objects may share a lease that was granted a little earlier.
+      expectThat(livedMs > ttlMs * 0.5, `it lived for ${livedMs.toFixed(0)} ms of ${ttlMs}`);
+      expectThat(await isGone(context.client.get(`${events(context)}/short-lived`)), 'it is still there');
     },
   },
 ];

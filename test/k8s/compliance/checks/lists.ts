@@ -123,19 +123,15 @@ export const watchChecks: readonly Check[] = [
     run: async (context) => {
       const { metadata } = await context.client.list(path(context));
       const query = { resourceVersion: metadata.resourceVersion, labelSelector: 'set=live' };
-      const watch = await context.other.watch(path(context), query);
-      try {
-        const expected = await changes(context, 'live');
-        const events = await takeEvents(context, watch, expected.length);
-        expectEqual(events.map(plain), expected, 'the watch events');
-        const versions = events.map(({ object }) => Number(object.metadata.resourceVersion));
-        expectThat(
-          versions.every((version, i) => version > (versions[i - 1] ?? 0)),
-          `versions ${versions.join(' ')}`,
-        );
-      } finally {
-        watch.close();
-      }
+      using watch = await context.other.watch(path(context), query);
+      const expected = await changes(context, 'live');
+      const events = await takeEvents(context, watch, expected.length);
+      expectEqual(events.map(plain), expected, 'the watch events');
+      const versions = events.map(({ object }) => Number(object.metadata.resourceVersion));
+      expectThat(
+        versions.every((version, i) => version > (versions[i - 1] ?? 0)),
+        `versions ${versions.join(' ')}`,
+      );
     },
   },
   {
@@ -144,35 +140,27 @@ export const watchChecks: readonly Check[] = [
       const { metadata } = await context.client.list(path(context));
       const expected = await changes(context, 'past');
       const query = { resourceVersion: metadata.resourceVersion, labelSelector: 'set=past' };
-      const watch = await context.other.watch(path(context), query);
-      try {
-        expectEqual((await takeEvents(context, watch, expected.length)).map(plain), expected, 'the watch events');
-      } finally {
-        watch.close();
-      }
+      using watch = await context.other.watch(path(context), query);
+      expectEqual((await takeEvents(context, watch, expected.length)).map(plain), expected, 'the watch events');
     },
   },
   {
     name: 'watch: a streaming list ends with a bookmark',
     run: async (context) => {
       const listed = await context.client.list(path(context), ITEMS);
-      const watch = await context.other.watch(path(context), {
+      using watch = await context.other.watch(path(context), {
         ...ITEMS,
         sendInitialEvents: true,
         resourceVersionMatch: 'NotOlderThan',
         allowWatchBookmarks: true,
       });
-      try {
-        const names: string[] = [];
-        let event = await watch.next(context.timeoutMs);
-        for (; event.type === 'ADDED'; event = await watch.next(context.timeoutMs))
-          names.push(event.object.metadata.name);
-        expectEqual(event.type, 'BOOKMARK', 'what follows the objects');
-        expectEqual(event.object.metadata.annotations?.['k8s.io/initial-events-end'], 'true', 'initial-events-end');
-        expectEqual(names.sort(), namesOf(listed.items).sort(), 'the objects');
-      } finally {
-        watch.close();
-      }
+      const names: string[] = [];
+      let event = await watch.next(context.timeoutMs);
+      for (; event.type === 'ADDED'; event = await watch.next(context.timeoutMs))
+        names.push(event.object.metadata.name);
+      expectEqual(event.type, 'BOOKMARK', 'what follows the objects');
+      expectEqual(event.object.metadata.annotations?.['k8s.io/initial-events-end'], 'true', 'initial-events-end');
+      expectEqual(names.sort(), namesOf(listed.items).sort(), 'the objects');
     },
   },
 ];

@@ -128,28 +128,24 @@ export const customChecks: readonly Check[] = [
         spec,
       });
       const { metadata } = await context.client.list(gadgets(context));
-      const watch = await context.other.watch(gadgets(context), { resourceVersion: metadata.resourceVersion });
-      try {
-        await context.client.create(gadgets(context), gadget({ size: 1 }));
-        const read = await context.client.get(`${gadgets(context)}/one`);
-        expectEqual(read.spec, { size: 1 }, 'the spec');
-        await context.client.replace(`${gadgets(context)}/one`, { ...read, spec: { size: 2 } });
-        await expectRefused(
-          context.client.patch(`${gadgets(context)}/one`, 'merge', { spec: { size: 101 } }),
-          422,
-          'Invalid',
-        );
-        await context.client.delete(`${gadgets(context)}/one`);
-        expectThat(await isGone(context.client.get(`${gadgets(context)}/one`)), 'it is still there');
-        const events: string[] = [];
-        while (events.length < 3) {
-          const { type, object } = await watch.next(context.timeoutMs);
-          events.push(`${type} ${String(at(object, 'spec.size'))}`);
-        }
-        expectEqual(events, ['ADDED 1', 'MODIFIED 2', 'DELETED 2'], 'the watch events');
-      } finally {
-        watch.close();
+      using watch = await context.other.watch(gadgets(context), { resourceVersion: metadata.resourceVersion });
+      await context.client.create(gadgets(context), gadget({ size: 1 }));
+      const read = await context.client.get(`${gadgets(context)}/one`);
+      expectEqual(read.spec, { size: 1 }, 'the spec');
+      await context.client.replace(`${gadgets(context)}/one`, { ...read, spec: { size: 2 } });
+      await expectRefused(
+        context.client.patch(`${gadgets(context)}/one`, 'merge', { spec: { size: 101 } }),
+        422,
+        'Invalid',
+      );
+      await context.client.delete(`${gadgets(context)}/one`);
+      expectThat(await isGone(context.client.get(`${gadgets(context)}/one`)), 'it is still there');
+      const events: string[] = [];
+      while (events.length < 3) {
+        const { type, object } = await watch.next(context.timeoutMs);
+        events.push(`${type} ${String(at(object, 'spec.size'))}`);
       }
+      expectEqual(events, ['ADDED 1', 'MODIFIED 2', 'DELETED 2'], 'the watch events');
     },
   },
 ];

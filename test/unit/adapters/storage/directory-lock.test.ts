@@ -150,12 +150,8 @@ test.each([
   const walDir = `${at}/wal`;
   const options = { fs: files, dir: walDir, lock, clock: new ManualClock(), logger: silentLogger, segmentBytes: 4096 };
   const canLock = (name: string): boolean => {
-    const file = files.open(`${walDir}/${name}`, 'write');
-    try {
-      return file.tryLock();
-    } finally {
-      file.close();
-    }
+    using file = files.open(`${walDir}/${name}`, 'write');
+    return file.tryLock();
   };
   const newest = (): string[] =>
     files
