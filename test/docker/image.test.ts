@@ -1,16 +1,16 @@
 /** The container image: its contents, how it runs, and its use in place of etcd's image. */
 import { randomUUID } from 'node:crypto';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GenericContainer, type StartedTestContainer, Wait } from 'testcontainers';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ensurePki } from '../../scripts/kind/pki.ts';
 import { expectCompleteSbom } from '../package/sbom.ts';
 import { http } from '../support/http.ts';
 import { ETCD, lacks } from '../support/needs.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { startEtcd } from '../support/real-etcd.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { text } from '../support/values.ts';
 import { docker, image, inspect, ENGINE } from './support/engine.ts';
 
@@ -84,8 +84,7 @@ describe.skipIf(lacks(ENGINE))('the container image', { timeout: 120_000 }, () =
 
     test('has an SBOM and the licences of all that it contains, and package records for scanners', async () => {
       const id = container.getId();
-      const dir = await mkdtemp(join(tmpdir(), 'quorate-sbom-'));
-      onTestFinished(() => rm(dir, { recursive: true }));
+      const dir = tempDir('quorate-sbom-');
       await docker('cp', `${id}:/usr/local/lib/quorate/.`, dir);
       const versions = new Map(expectCompleteSbom(dir).map((each) => [each.name, each.version]));
       const print = (expression: string): Promise<string> => docker('exec', id, 'node', '-p', expression);
@@ -131,16 +130,14 @@ describe.skipIf(lacks(ENGINE))('the container image', { timeout: 120_000 }, () =
 
   describe.skipIf(lacks(ETCD))("in place of kubeadm's etcd", () => {
     const name = `quorate-kubeadm-${randomUUID()}`;
-    let dir = '';
+    const dir = tempDir('kubeadm-', afterAll);
 
     beforeAll(async () => {
-      dir = await mkdtemp(join(tmpdir(), 'kubeadm-'));
       await ensurePki({ ...PKI_PLAN, dir: join(dir, 'pki') });
     });
 
     afterAll(async () => {
       await docker('rm', '--force', name);
-      await rm(dir, { recursive: true });
     });
 
     /** Starts the container as the kubelet would from kubeadm's manifest. */

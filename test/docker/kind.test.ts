@@ -5,8 +5,7 @@
 import { execFile } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import * as grpc from '@grpc/grpc-js';
@@ -14,6 +13,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { lacks } from '../support/needs.ts';
 import { RawClient } from '../support/raw-client.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { docker, image, inspect, ENGINE } from './support/engine.ts';
 
 const REPO = join(import.meta.dirname, '../..');
@@ -34,12 +34,11 @@ describe.skipIf(lacks(ENGINE))(
   'kind-up and kind-down, with real members and stubs for kind and kubectl',
   { timeout: 180_000 },
   () => {
-    let dir = '';
+    const dir = tempDir('kind-', afterAll);
     let calls = '';
     let tag = '';
 
     beforeAll(async () => {
-      dir = await mkdtemp(join(tmpdir(), 'kind-'));
       calls = join(dir, 'calls');
       for (const name of ['kind', 'kubectl']) await writeFile(join(dir, name), STAND_IN, { mode: 0o755 });
       await writeFile(calls, '');
@@ -51,7 +50,6 @@ describe.skipIf(lacks(ENGINE))(
     afterAll(async () => {
       await script('kind-down').catch(() => {});
       await docker('network', 'rm', NAME);
-      await rm(dir, { recursive: true });
     });
 
     async function script(name: 'kind-up' | 'kind-down', ...args: string[]): Promise<string> {

@@ -1,9 +1,7 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { beforeEach, expect, onTestFinished, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { lacks, optional } from '../support/needs.ts';
 import { quorateCommand } from '../support/quorate-process.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { campaignSeed, IS_FULL_LENGTH } from '../support/test-length.ts';
 import { runCampaign } from './campaign.ts';
 import { memoryLimitsUnavailable, MIB } from './memory/cluster.ts';
@@ -49,8 +47,7 @@ test.for(fixed(Object.keys(HUGE_WRITES)))(
 );
 
 test('members with 256 MiB read a WAL of 300 MB at their start', { timeout: 300_000 }, async () => {
-  const logDir = mkdtempSync(join(tmpdir(), 'quorate-memory-start-'));
-  onTestFinished(() => rmSync(logDir, { recursive: true }));
+  const logDir = tempDir('quorate-memory-start-');
   const plan: Plan = { seed: 1, members: 3, memoryMib: 256, initialMib: 256, loads: ['resumed-watch'], conditions: [] };
   await withStage(plan, quorateCommand(), logDir, async ({ cluster }) => {
     let peakBytes = 0;

@@ -1,13 +1,11 @@
 /** Partitioned leaders and failover times, with real processes behind controllable links. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
 import type { ServerKind } from '../support/server-process.ts';
 import { targetKinds } from '../support/target.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { text } from '../support/values.ts';
 import { agreedLedger, expectHealthy } from './final-checks.ts';
 import { FaultCluster, type Member } from './cluster.ts';
@@ -35,7 +33,7 @@ const KINDS = targetKinds();
 describe.each(KINDS)('a partitioned leader [%s]', { timeout: 90_000 }, (kind) => {
   let cluster: FaultCluster;
   let rest: Member[];
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-scenarios-'));
+  const directory = tempDir('quorate-scenarios-', afterAll);
 
   beforeAll(async () => {
     cluster = await start(kind, new ProxyNetwork(new SeededRandom(1)), directory);
@@ -45,7 +43,6 @@ describe.each(KINDS)('a partitioned leader [%s]', { timeout: 90_000 }, (kind) =>
 
   afterAll(async () => {
     await cluster?.stop();
-    rmSync(directory, { recursive: true });
   });
 
   /** Blocks both directions, without closing existing connections. */
@@ -146,7 +143,7 @@ describe.each(KINDS)('a partitioned leader [%s]', { timeout: 90_000 }, (kind) =>
 
 describe('leader failover', { timeout: 90_000 }, () => {
   let cluster: FaultCluster;
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-scenarios-'));
+  const directory = tempDir('quorate-scenarios-', afterAll);
 
   beforeAll(async () => {
     cluster = await start('quorate', new OpenNetwork(), directory);
@@ -154,7 +151,6 @@ describe('leader failover', { timeout: 90_000 }, () => {
 
   afterAll(async () => {
     await cluster?.stop();
-    rmSync(directory, { recursive: true });
   });
 
   test('after SIGTERM of the leader, the median write outage is below 2 s (the 500 ms goal with a 4x margin), and no later write fails', async () => {

@@ -1,6 +1,5 @@
 /** The steps of docs/bitnami.md take over real etcd 3.5 from an imitation of Bitnami's chart, and give it back. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -10,6 +9,7 @@ import { readSteps } from '../support/migration-guide.ts';
 import { etcdSince, lacks, program } from '../support/needs.ts';
 import { writeParentChart } from '../support/parent-chart.ts';
 import { etcdBinDir, etcd35BinDir } from '../support/real-etcd.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { Namespace, SMALL, startChartCluster } from './support/chart-cluster.ts';
 import { apply, eventually, KIND, kubectl, REPO, run, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { KindCluster } from './support/kind-cluster.ts';
@@ -31,10 +31,9 @@ async function etcd35Image(): Promise<string> {
 }
 
 describe.skipIf(lacks(KIND, program('helm'), etcdSince('3.6')))('a takeover', { timeout: STEP_TIMEOUT_MS }, () => {
-  let dir: string;
+  const dir = tempDir('quorate-takeover-', afterAll);
 
   beforeAll(async () => {
-    dir = mkdtempSync(join(tmpdir(), 'quorate-takeover-'));
     writeParentChart(join(dir, 'shop'));
     writeParentChart(join(dir, 'shop-bitnami'), join(CHARTS, 'etcd'));
     const cluster = await startChartCluster();
@@ -42,7 +41,6 @@ describe.skipIf(lacks(KIND, program('helm'), etcdSince('3.6')))('a takeover', { 
   }, STEP_TIMEOUT_MS);
 
   afterAll(async () => {
-    rmSync(dir, { recursive: true });
     await KindCluster.stop();
   }, STEP_TIMEOUT_MS);
 

@@ -4,7 +4,6 @@
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { appendFileSync, copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
@@ -13,6 +12,7 @@ import nodeOptions from '../../scripts/node-options.json' with { type: 'json' };
 import { freePort } from '../support/free-port.ts';
 import { lacks, need, optional } from '../support/needs.ts';
 import { etcdToolPath } from '../support/real-etcd.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { IS_FULL_LENGTH } from '../support/test-length.ts';
 import { expectCompleteSbom } from './sbom.ts';
 import { canSimulateMachines } from './tutorial-machine.ts';
@@ -33,7 +33,7 @@ const run = promisify(execFile);
 const { version } = JSON.parse(readFileSync(join(REPO, 'package.json'), 'utf8')) as { version: string };
 
 describe('the release archive', { timeout: TIMEOUT_MS }, () => {
-  const work = mkdtempSync(join(tmpdir(), 'quorate-archive-'));
+  const work = tempDir('quorate-archive-', afterAll);
   const processors = !lacks(EMULATOR) ? [...new Set([process.arch, 'arm64'])] : [process.arch];
 
   beforeAll(async () => {
@@ -42,8 +42,6 @@ describe('the release archive', { timeout: TIMEOUT_MS }, () => {
       await run('tar', ['-xzf', join(REPO, `dist/quorate-${version}-linux-${arch}.tar.gz`), '-C', work]);
     }
   }, TIMEOUT_MS);
-
-  afterAll(() => rmSync(work, { recursive: true, force: true }));
 
   test('has a checksum file that `sha256sum -c` accepts for a copy, until that copy changes', async () => {
     const cwd = mkdtempSync(join(work, 'download-'));

@@ -7,7 +7,6 @@
  */
 import { execFile, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -15,6 +14,7 @@ import { etcdToolPath } from '../support/real-etcd.ts';
 import { freePort, freePorts } from '../support/free-port.ts';
 import { documentedExamples } from './documented-examples.ts';
 import { expectCompleteSbom } from './sbom.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { IS_FULL_LENGTH } from '../support/test-length.ts';
 
 const REPO = join(import.meta.dirname, '../..');
@@ -46,7 +46,7 @@ const INSTALL_METHODS: Readonly<Record<string, InstallMethod>> = {
 };
 
 describe('the npm package', { timeout: INSTALL_MS }, () => {
-  const work = mkdtempSync(join(tmpdir(), 'quorate-package-'));
+  const work = tempDir('quorate-package-', (remove) => afterAll(remove, INSTALL_MS));
   const tools = join(work, 'tools');
   let tarball = '';
 
@@ -61,8 +61,6 @@ describe('the npm package', { timeout: INSTALL_MS }, () => {
     const { stdout } = await run('npm', ['pack', '--ignore-scripts', '--pack-destination', work], REPO, process.env);
     tarball = join(work, stdout.trim().split('\n').at(-1) ?? '');
   }, INSTALL_MS);
-
-  afterAll(() => rmSync(work, { recursive: true, force: true }), INSTALL_MS);
 
   /** An environment whose PATH has that Node version and the package managers, but nothing from this repository. */
   function environment(line: NodeLine): NodeJS.ProcessEnv {

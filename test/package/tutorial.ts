@@ -1,10 +1,10 @@
 /** Follows docs/manual-setup.md and then the restore by hand in a release archive, with nothing but that archive. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, copyFileSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, copyFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { parseSteps } from '../support/migration-guide.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { SUBSTITUTIONS, TutorialMachine } from './tutorial-machine.ts';
 
 const VALUE = `"value":"${btoa('hello')}"`;
@@ -79,13 +79,12 @@ export async function followTutorial(archive: string): Promise<void> {
 }
 
 function createMachines(archive: string): { workstation: TutorialMachine; machines: TutorialMachine[] } {
-  const work = mkdtempSync(join(tmpdir(), 'quorate-tutorial-'));
+  const work = tempDir('quorate-tutorial-');
   chmodSync(work, 0o755);
   const workstation = new TutorialMachine(work, 10);
   const machines = [11, 12, 13].map((host) => new TutorialMachine(work, host));
   onTestFinished(async () => {
     await Promise.all(machines.map((machine) => machine.run('systemctl stop quorate')));
-    rmSync(work, { recursive: true });
   });
   copyFileSync(archive, join(workstation.home, basename(archive)));
   return { workstation, machines };

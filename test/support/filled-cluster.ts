@@ -1,6 +1,5 @@
 /** Clusters with known keys, for the tests that damage a member's files and await the repair. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { databasePath, flipBit, lmdbPages, zeroBlock, type Page } from './file-damage.ts';
@@ -8,6 +7,7 @@ import { sample } from './metrics.ts';
 import type { RawClient } from './raw-client.ts';
 import { quorateOutput } from './run-subcommand.ts';
 import type { ServerKind, ServerProcess } from './server-process.ts';
+import { tempDir } from './temp-dir.ts';
 import { TestCluster, type ClusterMember, type ClusterOptions } from './test-cluster.ts';
 import { until } from './until.ts';
 import { text } from './values.ts';
@@ -21,9 +21,7 @@ export const valueOf = (at: number): string => `value ${at};`.padEnd(1000, 'x');
 export const ALL_ROWS = Array.from({ length: KEYS }, (_, at) => [keyOf(at), valueOf(at)]);
 
 export function temporaryDir(): string {
-  const dir = mkdtempSync(join(tmpdir(), 'damaged-data-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
-  return dir;
+  return tempDir('damaged-data-');
 }
 
 async function fill(client: RawClient): Promise<void> {

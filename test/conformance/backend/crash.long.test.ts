@@ -1,21 +1,20 @@
 /** Crash safety: after a kill at any point, every acknowledged batch is present, and no batch is partially applied. */
 import { spawn } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { auditPages } from '#adapters/storage/lmdb/page-audit.ts';
 import { KEPT, batchRowKey, batchRows, readIndex } from './crash-rows.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const CHILD = join(import.meta.dirname, 'crash-child.ts');
 
 let dir: string;
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'quorate-crash-'));
+  dir = tempDir('quorate-crash-');
 });
-afterEach(() => rmSync(dir, { recursive: true }));
 
 /**
  * Kills the child `delayMs` after it has printed `lines` lines. Returns the last batch that it acknowledged, if any.

@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { objectStoreSuite } from './object-store-suite.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 objectStoreSuite('local directory', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'quorate-store-'));
@@ -26,7 +27,7 @@ test('rejects a plain path, an unknown scheme and a file URL with a host', async
 });
 
 test("repeated reads of files that hang can each be aborted, and do not exhaust Node's I/O threads", async () => {
-  const dir = await mkdtemp(join(tmpdir(), 'quorate-store-'));
+  const dir = tempDir('quorate-store-');
   await mkdir(join(dir, 'prod'));
   const paths = ['open', 'silent'].map((name) => join(dir, 'prod', name));
   // A FIFO hangs like a network mount whose server is down: open() blocks, or read() once there is a writer.
@@ -45,6 +46,5 @@ test("repeated reads of files that hang can each be aborted, and do not exhaust 
     expect((await stat(dir)).isDirectory()).toBe(true);
   } finally {
     await (await open(paths[0] ?? '', 'r+')).close();
-    await rm(dir, { recursive: true });
   }
 });

@@ -1,6 +1,5 @@
 /** Snapshot transfer in both directions between etcd and quorate's Raft, for members that join late. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, describe, expect, test } from 'vitest';
@@ -12,6 +11,7 @@ import { freePort } from '../../support/free-port.ts';
 import { ETCD, lacks } from '../../support/needs.ts';
 import { startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 import { RaftMember } from './raft-member.ts';
 
@@ -50,7 +50,7 @@ function sourceOf(bytes: Uint8Array, onDone: (ok: boolean) => void): OutgoingSna
 }
 
 describe.skipIf(lacks(ETCD))('snapshot transfer and member removal with etcd', () => {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-peer-snapshot-'));
+  const dir = tempDir('quorate-peer-snapshot-', afterAll);
   const servers: ServerProcess[] = [];
   const calls = new HttpPeerCalls({ clock: new NodeClock() });
   let ours: RaftMember;
@@ -61,7 +61,6 @@ describe.skipIf(lacks(ETCD))('snapshot transfer and member removal with etcd', (
     await ours?.stop();
     for (const server of servers) await server.stop();
     calls.close();
-    rmSync(dir, { recursive: true });
   });
 
   test('an etcd leader sends a snapshot to an empty quorate member', async () => {

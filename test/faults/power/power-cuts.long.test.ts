@@ -5,14 +5,14 @@
  */
 import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
 import { lacks, need, optional } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster, Writer } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { LoopDisk, powerCutsUnavailable, type FileSystemType } from './loop-disk.ts';
@@ -39,8 +39,7 @@ interface Variant {
 }
 
 async function boot(type: FileSystemType, members: number, { variables = [], flags }: Variant = {}): Promise<Machine> {
-  const dir = mkdtempSync(join(tmpdir(), 'power-cuts-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = tempDir('power-cuts-');
   const [library, powerSwitch] = [join(dir, 'cut-power.so'), join(dir, 'switch')];
   execFileSync('cc', ['-std=gnu23', '-shared', '-fPIC', '-o', library, join(import.meta.dirname, 'cut-power.c')]);
   const disk = new LoopDisk(dir, type);

@@ -1,8 +1,7 @@
 /** Authentication on clusters of real processes: with etcd members, across restarts and in snapshots. */
 import { spawnSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
@@ -14,6 +13,7 @@ import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { etcdBinDir, startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { text } from '../../support/values.ts';
 
@@ -180,11 +180,10 @@ describe('three members with authentication enabled', () => {
 });
 
 describe('JSON web tokens', () => {
-  let dir = '';
+  const dir = tempDir('auth-test-', afterAll);
   let cluster: TestCluster;
 
   beforeAll(() => {
-    dir = mkdtempSync(join(tmpdir(), 'auth-test-'));
     const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
     writeFileSync(join(dir, 'jwt.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
     writeFileSync(join(dir, 'jwt.pub'), publicKey.export({ type: 'spki', format: 'pem' }));
@@ -193,8 +192,6 @@ describe('JSON web tokens', () => {
   afterEach(async () => {
     await cluster?.stop();
   });
-
-  afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
   /** Starts one etcd member and two quorate members, with authentication enabled. */
   async function startMixed(): Promise<[ClusterMember, ClusterMember]> {
@@ -337,7 +334,7 @@ describe.skipIf(lacks(ETCD))('authentication in a mixed cluster with etcd', () =
 
   test('etcd accepts the same users after it is restored from a snapshot of quorate', async () => {
     const bin = etcdBinDir() ?? '';
-    const dir = mkdtempSync(join(tmpdir(), 'auth-backup-'));
+    const dir = tempDir('auth-backup-');
     const run = (tool: string, ...args: string[]): void => {
       const { status, stderr } = spawnSync(join(bin, tool), args, { encoding: 'utf8' });
       if (status !== 0) throw new Error(`${tool} failed: ${stderr}`);
@@ -364,7 +361,6 @@ describe.skipIf(lacks(ETCD))('authentication in a mixed cluster with etcd', () =
     } finally {
       restored.close();
       await etcd.stop();
-      rmSync(dir, { recursive: true, force: true });
     }
   });
 });

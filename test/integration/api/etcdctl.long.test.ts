@@ -1,5 +1,4 @@
-import { mkdtemp, rm, stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { etcdctl, parseEndpointStatus, RunningTool, type ToolOptions } from '../../support/etcdctl.ts';
@@ -7,6 +6,7 @@ import { sample } from '../../support/metrics.ts';
 import { ETCD, lacks } from '../../support/needs.ts';
 import { etcdIsAtLeast } from '../../support/real-etcd.ts';
 import { Target } from '../../support/target.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { IS_FULL_LENGTH } from '../../support/test-length.ts';
 
 /**
@@ -79,17 +79,15 @@ type Scenario = (session: Session) => Promise<void>;
 
 describe.skipIf(lacks(ETCD))('etcdctl', () => {
   const sessions: Session[] = [];
-  let folder = '';
+  const folder = tempDir('etcdctl-test-', afterAll);
 
   beforeAll(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'etcdctl-test-'));
     const kinds = process.env['TARGET'] !== 'etcd' ? (['etcd', 'quorate'] as const) : (['etcd'] as const);
     for (const target of await Promise.all(kinds.map((kind) => Target.start(kind)))) sessions.push(new Session(target));
   });
 
   afterAll(async () => {
     await Promise.all(sessions.map((session) => session.target.stop()));
-    await rm(folder, { recursive: true, force: true });
   });
 
   /**

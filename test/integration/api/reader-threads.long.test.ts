@@ -1,6 +1,5 @@
 /** Ranges that reader threads read from the data file while it is written, replaced and closed. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
@@ -29,6 +28,7 @@ import { defragment } from '../../conformance/backend/support.ts';
 import { modelQuery } from '../../model/mvcc-model.ts';
 import { StoreRig, toQuery } from '../../model/mvcc-rig.ts';
 import { toHex } from '../../support/hex.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const KEYS = 4000;
 /** Some values are large enough for overflow pages. */
@@ -40,7 +40,7 @@ let threads: ReaderThreads;
 const plan = { ...AMPLE_MEMORY };
 
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'quorate-threads-'));
+  dir = tempDir('quorate-threads-');
   rig = new StoreRig(openSmallDatabase(join(dir, 'data.mdb'), 300_000));
   plan.readerThreads = 2;
   threads = new ReaderThreads(lmdbOf(rig.backend), plan, silentLogger);
@@ -50,7 +50,6 @@ afterEach(async () => {
   await threads.stop();
   await rig.flushed();
   rig.close();
-  rmSync(dir, { recursive: true });
 });
 
 function write(random: SeededRandom, count: number): void {

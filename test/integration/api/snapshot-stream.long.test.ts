@@ -2,8 +2,7 @@
  * Snapshots that a thread streams on demand. They must equal a snapshot file byte for byte, even if the source switches
  * from thread to file.
  */
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { fromBinaryString } from '#core/base/bytes.ts';
@@ -20,6 +19,7 @@ import { DatabaseSnapshots } from '#adapters/storage/bbolt/database-snapshots.ts
 import { SnapshotFileJob } from '#adapters/storage/bbolt/snapshot-file-job.ts';
 import type { Database } from '#adapters/storage/database/database.ts';
 import { lmdbOf, openSmallDatabase } from '../../support/databases.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { defragment } from '../../conformance/backend/support.ts';
 import { StoreRig } from '../../model/mvcc-rig.ts';
 
@@ -51,7 +51,7 @@ let errors: string[];
 let random: SeededRandom;
 
 beforeEach(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'quorate-stream-'));
+  dir = tempDir('quorate-stream-');
   rig = new StoreRig(openSmallDatabase(join(dir, 'data.mdb'), 300_000));
   threads = new ReaderThreads(lmdbOf(rig.backend), { readerThreads: 1, blockPoolBytes: 0 }, silentLogger);
   clock = new QuickClock();
@@ -89,7 +89,6 @@ afterEach(async () => {
   await threads.stop();
   await rig.flushed();
   rig.close();
-  rmSync(dir, { recursive: true });
 });
 
 function write(count: number, valueBytes?: number): void {

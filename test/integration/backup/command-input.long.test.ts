@@ -1,12 +1,12 @@
 /** Input that `quorate restore` and `quorate backups` refuse. */
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runQuorate } from '../../support/run-subcommand.ts';
 import { newS3Url, startS3, type S3Server } from '../../support/s3-server.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'quorate-backup-input-'));
+const dir = tempDir('quorate-backup-input-', afterAll);
 let server: S3Server;
 beforeAll(async () => {
   server = await startS3();
@@ -16,7 +16,6 @@ beforeAll(async () => {
 afterAll(async () => {
   delete process.env['AWS_ENDPOINT_URL'];
   await server.stop();
-  rmSync(dir, { recursive: true });
 });
 
 test.each([

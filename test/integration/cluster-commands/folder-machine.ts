@@ -2,8 +2,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished } from 'vitest';
@@ -12,6 +11,7 @@ import { shellWord } from '#core/base/shell-word.ts';
 import { freePorts } from '../../support/free-port.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import type { Command } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 
 /** With QUORATE_KILL_EVERY_STEP, commands are killed at each step; otherwise at every fourth. */
@@ -27,9 +27,7 @@ export interface Result {
 
 /** A folder for the current test. */
 export function workDirectory(): string {
-  const work = mkdtempSync(join(tmpdir(), 'quorate-cluster-'));
-  onTestFinished(() => rmSync(work, { recursive: true, force: true }));
-  return work;
+  return tempDir('quorate-cluster-');
 }
 
 const PORTS_PER_MACHINE = 3;

@@ -1,13 +1,11 @@
 /** Every duration flag at its extremes. */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:http2';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { OPTION_GROUPS } from '#adapters/config/options.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 
 const DURATIONS = OPTION_GROUPS.flatMap(({ options }) => options)
@@ -23,8 +21,7 @@ test.each([
   [MAXIMUM, 'h2'],
   [MAXIMUM, 'grpc-js'],
 ])('with every duration at %s, a cluster serves over %s and stays quiet', async (duration, transport) => {
-  const backup = mkdtempSync(join(tmpdir(), 'quorate-durations-'));
-  onTestFinished(() => rmSync(backup, { recursive: true, force: true }));
+  const backup = tempDir('quorate-durations-');
   const names = [...DURATIONS, 'auto-compaction-retention'].filter(
     (name) => duration !== '0s' || !NEVER_ZERO.has(name),
   );

@@ -1,32 +1,25 @@
 /** Tests the local three-member cluster of `npm run cluster`, without its setup step. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { freePorts } from '../../support/free-port.ts';
 import { RawClient } from '../../support/raw-client.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { text } from '../../support/values.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 
 withBundleForFile();
 
-let dir = '';
+const dir = tempDir('local-cluster-', afterAll);
 const running = new Set<ChildProcess>();
-
-beforeAll(async () => {
-  dir = await mkdtemp(join(tmpdir(), 'local-cluster-'));
-});
 
 afterEach(() => {
   // The script stops its members on any exit except SIGKILL.
   for (const child of running) child.kill('SIGTERM');
 });
-
-afterAll(() => rm(dir, { recursive: true, force: true }));
 
 class LocalCluster {
   readonly #child: ChildProcess;

@@ -3,8 +3,7 @@
  * start.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -16,6 +15,7 @@ import { etcdIsAtLeast, etcdToolPath, startEtcd } from '../../support/real-etcd.
 import { releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { ServerKind, ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster, type ClusterMember, type MemberIdentity } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -26,7 +26,7 @@ const HAS_ETCD = !lacks(ETCD);
 type Tool = 'quorate' | 'etcdutl';
 const TOOLS: readonly Tool[] = HAS_ETCD ? ['quorate', 'etcdutl'] : ['quorate'];
 
-let dir = '';
+const dir = tempDir('restored-cluster-', afterAll);
 let snapshot = '';
 let directories = 0;
 let cluster: TestCluster | undefined;
@@ -34,7 +34,6 @@ let cluster: TestCluster | undefined;
 withBundleForFile();
 
 beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'restored-cluster-'));
   snapshot = await savedBy(() => startQuorate());
 });
 
@@ -54,8 +53,6 @@ afterEach(async () => {
   await cluster?.stop();
   cluster = undefined;
 });
-
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 async function restore(
   tool: Tool,

@@ -1,9 +1,8 @@
 /** `snapshot save --data-dir` and `inspect` read all data in a directory of quorate or etcd, and leave it unchanged. */
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, expect, test, vi } from 'vitest';
 import { StoredSurvivors } from '#tools/cli/cluster/survivors.ts';
 import type { ClusterSettings } from '#tools/cluster/settings.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -14,18 +13,15 @@ import { startEtcd } from '../../support/real-etcd.ts';
 import { readEverything, writeRichData } from '../../support/rich-data.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
 const available = !lacks(ETCD);
 
-let dir: string;
+const dir = tempDir('offline-directory-', afterAll);
 
 withBundleForFile();
-beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), 'offline-directory-'));
-});
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 type Everything = Awaited<ReturnType<typeof readEverything>>;
 

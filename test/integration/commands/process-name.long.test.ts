@@ -1,16 +1,15 @@
-import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { healthOfProcess } from '#tools/cli/health.ts';
 import { lacks, LINUX } from '../../support/needs.ts';
 import { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 test.skipIf(lacks(LINUX)).each(['quorate.mjs', 'quorate.bin'])(
   '%s, linked as etcd, shows that name and its flags, and `health --of-process` finds it',
   async (program) => {
-    const dir = mkdtempSync(join(tmpdir(), 'quorate name '));
-    onTestFinished(() => rmSync(dir, { recursive: true }));
+    const dir = tempDir('quorate name ');
     const link = join(dir, 'etcd');
     symlinkSync(join(import.meta.dirname, '../../../dist', program), link);
     const args = ['--initial-cluster-token', 'two words'];

@@ -1,8 +1,7 @@
 /** The commands that only read a data directory: their path arguments, read-only volumes and interruption. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, renameSync, rmSync, watch } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdtempSync, readdirSync, renameSync, watch } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
@@ -12,11 +11,12 @@ import { ability, lacks } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 withBundleForFile();
 
-const dir = mkdtempSync(join(tmpdir(), 'reading-commands-'));
+const dir = tempDir('reading-commands-', afterAll);
 const dataDir = join(dir, 'data');
 const snapshot = join(dir, 'snapshot.db');
 /** Arguments of unshare: mounts the next argument read-only, and runs the rest. */
@@ -31,7 +31,6 @@ beforeAll(async () => {
   await quorateOutput('snapshot', 'save', snapshot, '--endpoints', server.endpoint);
   await server.kill();
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 test.each(['verify', 'usage', 'hashkv', 'inspect'])(
   '`%s` accepts the data directory as an argument, or through --data-dir and --wal-dir',

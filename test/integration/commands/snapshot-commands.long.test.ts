@@ -1,7 +1,6 @@
 /** Compares `quorate snapshot` and `quorate hashkv` with etcd's tools: the files and the output must be the same. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { bucketsOf, recordsOf, snapOf } from '../../support/database-contents.ts';
@@ -14,6 +13,7 @@ import { etcdToolPath, startEtcd } from '../../support/real-etcd.ts';
 import { loginAsRoot, readEverything, writeRichData, type Everything } from '../../support/rich-data.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
@@ -32,7 +32,7 @@ function comparable(status: string): unknown {
 }
 
 describe.skipIf(lacks(ETCD))('snapshot commands', () => {
-  let dir: string;
+  const dir = tempDir('snapshot-commands-', afterAll);
   /** Snapshots of etcd and of quorate, each saved by quorate's command and by etcdctl. */
   const snapshots: Record<string, string> = {};
   let source: ServerProcess;
@@ -40,7 +40,6 @@ describe.skipIf(lacks(ETCD))('snapshot commands', () => {
   let everything: Everything;
 
   beforeAll(async () => {
-    dir = mkdtempSync(join(tmpdir(), 'snapshot-commands-'));
     const quorate = await startQuorate();
     source = await startEtcd();
     await withClient(quorate, async (other) => {
@@ -65,7 +64,6 @@ describe.skipIf(lacks(ETCD))('snapshot commands', () => {
   afterAll(async () => {
     client?.close();
     await source?.stop();
-    rmSync(dir, { recursive: true, force: true });
   });
 
   async function withClient<T>(server: ServerProcess, body: (client: RawClient) => Promise<T>): Promise<T> {

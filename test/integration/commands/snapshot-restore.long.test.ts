@@ -1,26 +1,19 @@
 /** Moves quorate's data back to etcd through a snapshot. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, expect, it, vi } from 'vitest';
 import { ETCD, lacks } from '../../support/needs.ts';
 import { lowerStorageForEtcd, storageIs } from '../../support/openable-storage.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { etcdSeries, etcdToolPath, startEtcd, type EtcdTool } from '../../support/real-etcd.ts';
 import { readEverything, writeRichData } from '../../support/rich-data.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
-let dir = '';
-
-beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), 'snapshot-restore-'));
-});
-
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
+const dir = tempDir('snapshot-restore-', afterAll);
 
 function run(tool: EtcdTool, ...args: string[]): string {
   const { status, stdout, stderr } = spawnSync(etcdToolPath(tool), args, { encoding: 'utf8' });

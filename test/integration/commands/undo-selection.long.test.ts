@@ -1,18 +1,16 @@
 /** Which keys `quorate undo` selects: other Kubernetes prefixes, several namespaces, and snapshots as the source. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import type { DeletionList } from '#tools/cli/undo/list-deletions.ts';
 import type { PlanReport } from '#tools/cli/undo/plan-report.ts';
 import { runQuorate, type CommandResult } from '../../support/run-subcommand.ts';
 import { describeTargets, Target } from '../../support/target.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { keysOf, under } from '../../support/values.ts';
 
 const ENCRYPTED = 'k8s:enc:aesgcm:v1:k:x';
-const dir = mkdtempSync(join(tmpdir(), 'quorate-undo-'));
-
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = tempDir('quorate-undo-', afterAll);
 
 function run({ server }: Target, ...args: readonly string[]): Promise<CommandResult> {
   return runQuorate(...args, `--endpoints=${server.endpoint}`, '--dial-timeout=30s');

@@ -1,8 +1,7 @@
 /** `quorate usage`, the metrics per prefix and prefix quotas, on real members. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -20,6 +19,7 @@ import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 
 const SOON = { timeout: 30_000 };
@@ -141,8 +141,7 @@ describe('quorate usage', () => {
     await expect.poll(async () => (await usage(at)).total?.keys, SOON).toBe(33);
     const expected = sizesOf(await usage(at, '--sort=prefix'));
 
-    const dir = mkdtempSync(join(tmpdir(), 'usage-'));
-    onTestFinished(() => rmSync(dir, { recursive: true }));
+    const dir = tempDir('usage-');
     await quorateOutput('snapshot', 'save', at, join(dir, 'db'));
     const saved = await usage(join(dir, 'db'), '--sort=prefix');
     expect(sizesOf(saved)).toEqual(expected);
@@ -158,8 +157,7 @@ describe('quorate usage', () => {
   test("does not count the marker of a restore's raised revision as a key", async () => {
     const { client, at } = await started([]);
     await client.put({ key: '/app/a', value: 'v' });
-    const dir = mkdtempSync(join(tmpdir(), 'usage-'));
-    onTestFinished(() => rmSync(dir, { recursive: true }));
+    const dir = tempDir('usage-');
     const [file, restored] = [join(dir, 'db'), join(dir, 'restored')];
     await quorateOutput('snapshot', 'save', at, file);
     await quorateOutput('snapshot', 'restore', file, `--data-dir=${restored}`, '--bump-revision=9', '--mark-compacted');

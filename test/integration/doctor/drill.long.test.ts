@@ -3,7 +3,6 @@ import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statfsSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import type { DrillReport } from '#tools/cli/drill/report.ts';
@@ -14,6 +13,7 @@ import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { Writer } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { BackupDestination } from '../backup/backup-destination.ts';
@@ -22,7 +22,7 @@ import { flipBit } from '../backup/sole-member.ts';
 vi.setConfig({ testTimeout: 60_000 });
 withBundleForFile();
 
-const dir = mkdtempSync(join(tmpdir(), 'drill-test-'));
+const dir = tempDir('drill-test-', afterAll);
 const [workDir, keyFile] = [join(dir, 'work'), join(dir, 'key')];
 let backup: BackupDestination;
 let server: ServerProcess;
@@ -46,7 +46,6 @@ afterAll(async () => {
   client.close();
   await server.stop();
   await backup.remove();
-  rmSync(dir, { recursive: true });
 });
 
 async function put(): Promise<bigint> {

@@ -1,6 +1,5 @@
 /** quorate begins no mix with an etcd that can diverge under authentication, and keeps an existing one running. */
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { fixedRelease } from '#core/membership/etcd-releases.ts';
@@ -10,6 +9,7 @@ import { etcdctl } from '../../support/etcdctl.ts';
 import { ETCD, lacks, need, optional } from '../../support/needs.ts';
 import { etcdVersion } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { eventually } from '../../support/until.ts';
 
@@ -61,8 +61,7 @@ describe.skipIf(lacks(ETCD, OLD))('beside an old etcd', () => {
   test('authentication is not turned on, a new member is refused, and an existing one restarts and rejoins', async () => {
     const { cluster, first, last, enableOnEtcd } = await startCluster('quorate');
     await expect(authOf(last).call('AuthEnable')).rejects.toThrow(DIVERGES);
-    const dir = mkdtempSync(join(tmpdir(), 'quorate-password-'));
-    onTestFinished(() => rmSync(dir, { recursive: true }));
+    const dir = tempDir('quorate-password-');
     writeFileSync(join(dir, 'password'), 'root\n');
     const withPassword = [`--root-password-file=${join(dir, 'password')}`];
     await last.server.kill();

@@ -1,16 +1,15 @@
 /** Operators restore by removing and copying files, as they do with etcd. */
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { nextStart } from '#member/offline/next-start.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
-const work = mkdtempSync(join(tmpdir(), 'copied-files-'));
+const work = tempDir('copied-files-', afterAll);
 const [snapshot, empty, restored] = [join(work, 'saved.db'), join(work, 'empty'), join(work, 'restored')];
-afterAll(() => rmSync(work, { recursive: true }));
 
 async function serving<T>(dataDir: string, use: (client: RawClient) => Promise<T>): Promise<T> {
   const server = await startQuorate({ dataDir });

@@ -3,8 +3,7 @@
  * and there are no .snap files. Without a real etcd 3.8, the tests give quorate's own output that shape.
  */
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -16,6 +15,7 @@ import { etcdCommand, etcdSeries, startEtcd } from '../../support/real-etcd.ts';
 import { type Everything, readEverything, writeRichData } from '../../support/rich-data.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -27,14 +27,13 @@ const PLAIN = { auth: false, alarm: false };
 const READY = { readyTimeoutMs: 60_000 };
 const SHA256_BYTES = 32;
 
-const dir = mkdtempSync(join(tmpdir(), 'etcd-3-8-'));
+const dir = tempDir('etcd-3-8-', afterAll);
 const cleanups: (() => unknown)[] = [];
 
 withBundleForFile();
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 function connect(server: ServerProcess): RawClient {
   const client = new RawClient(server.endpoint);

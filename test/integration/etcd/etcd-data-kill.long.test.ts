@@ -1,8 +1,7 @@
 /** kill -9 while quorate migrates an etcd data directory: the next start finishes or repeats the migration. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, watch } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, readdirSync, readFileSync, watch } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { utf8Encode } from '#core/base/utf8.ts';
@@ -16,27 +15,25 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { DATABASE_FILE, FORMAT_1_FILE } from '#adapters/storage/database-files.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 const KEYS = 8000;
-let dir: string;
+const dir = tempDir('etcd-data-kill-', afterAll);
 let original: string;
 let hash: unknown;
 
 withBundleForFile();
 
 beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'etcd-data-kill-'));
   const file = join(dir, 'backup.db');
   writeDatabase(file);
   original = join(dir, 'original');
   await quorateOutput('snapshot', 'restore', file, '--data-dir', original, '--skip-hash-check');
   hash = JSON.parse(await quorateOutput('hashkv', file, '-w', 'json'));
 });
-
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 function writeDatabase(path: string): void {
   const file = new NodeFileSystem().open(path, 'create');

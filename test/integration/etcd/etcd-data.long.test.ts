@@ -1,10 +1,9 @@
 /** quorate starts on an etcd data directory, keeps all data, and continues as the same member. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
@@ -12,6 +11,7 @@ import { RawClient } from '../../support/raw-client.ts';
 import { etcdToolPath, startEtcd } from '../../support/real-etcd.ts';
 import { readEverything, writeRichData } from '../../support/rich-data.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { DATABASE_FILE, FORMAT_1_FILE } from '#adapters/storage/database-files.ts';
@@ -20,13 +20,9 @@ import { DATABASE_FILE, FORMAT_1_FILE } from '#adapters/storage/database-files.t
 vi.setConfig({ testTimeout: 120_000 });
 
 describe.skipIf(lacks(ETCD))('quorate migrates an etcd data directory', () => {
-  let dir: string;
+  const dir = tempDir('etcd-data-', afterAll);
 
   withBundleForFile();
-  beforeAll(() => {
-    dir = mkdtempSync(join(tmpdir(), 'etcd-data-'));
-  });
-  afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
   async function withClient<T>(server: ServerProcess, body: (client: RawClient) => Promise<T>): Promise<T> {
     using client = new RawClient(server.endpoint);

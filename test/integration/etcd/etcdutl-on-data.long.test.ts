@@ -1,6 +1,4 @@
 /** The kubeadm image has etcdutl beside quorate's data directory. Its commands must fail on that directory, and leave it intact. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { contentsOf } from '../../support/directory-contents.ts';
@@ -8,13 +6,13 @@ import { etcdctl } from '../../support/etcdctl.ts';
 import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 describe.skipIf(lacks(ETCD))("etcdutl on a stopped member's data directory", () => {
-  let dir = '';
+  const dir = tempDir('etcdutl-', afterAll);
   let dataDir = '';
 
   beforeAll(async () => {
-    dir = mkdtempSync(join(tmpdir(), 'etcdutl-'));
     dataDir = join(dir, 'data');
     const server = await startQuorate({ dataDir });
     const client = new RawClient(server.endpoint);
@@ -23,8 +21,6 @@ describe.skipIf(lacks(ETCD))("etcdutl on a stopped member's data directory", () 
     server.signal('SIGTERM');
     await server.exited();
   });
-
-  afterAll(() => rmSync(dir, { recursive: true }));
 
   test.for([
     'defrag --data-dir data',

@@ -2,8 +2,6 @@
  * The data directory of a kubeadm control plane with TLS. quorate migrates it, and etcd still starts on the preserved
  * original.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -18,13 +16,14 @@ import { RawClient } from '../../support/raw-client.ts';
 import { startEtcd } from '../../support/real-etcd.ts';
 import { readEverything } from '../../support/rich-data.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { text } from '../../support/values.ts';
 
 const NODE = 'control-plane-1';
 
 describe.skipIf(lacks(ETCD))('the etcd member of a kubeadm control plane', () => {
   const folder = new CertificateFolder();
-  const dataDir = mkdtempSync(join(tmpdir(), 'kubeadm-etcd-'));
+  const dataDir = tempDir('kubeadm-etcd-', afterAll);
   let authority: Authority;
   let apiserver: Issued;
   let flags: string[];
@@ -60,7 +59,6 @@ describe.skipIf(lacks(ETCD))('the etcd member of a kubeadm control plane', () =>
   });
   afterAll(() => {
     folder.remove();
-    rmSync(dataDir, { recursive: true, force: true });
   });
 
   async function asApiServer<T>(server: ServerProcess, body: (client: RawClient) => Promise<T>): Promise<T> {

@@ -1,16 +1,6 @@
 /** `quorate to-etcd` on the directory of a single member. upgrade.long.test.ts covers the members of a running cluster. */
 import { execFileSync } from 'node:child_process';
-import {
-  appendFileSync,
-  chownSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, chownSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { convertToEtcd, type ConversionDeps } from '#member/offline/to-etcd/convert.ts';
@@ -31,13 +21,14 @@ import { releasedQuorate, releaseCommit } from '../../support/released-quorate.t
 import { loginAsRoot, readEverything, writeRichData } from '../../support/rich-data.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { ServerProcess, type Command } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 
 const hasEtcd = !lacks(ETCD);
 
 const series = hasEtcd && !etcdIsAtLeast('3.7') ? etcdSeries() : '3.7';
 const files = new NodeFileSystem();
-const root = mkdtempSync(join(tmpdir(), 'to-etcd-'));
+const root = tempDir('to-etcd-', afterAll);
 /** A killed member with data of every kind in its database, a truncated WAL, and entries that the database lacks. */
 const original = join(root, 'original');
 let expected: unknown;
@@ -70,7 +61,6 @@ beforeAll(async () => {
   await server.kill();
 });
 afterEach(() => Promise.all(servers.splice(0).map((server) => server.kill())));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 async function start(command: Command, dataDir: string, flags: readonly string[] = []): Promise<ServerProcess> {
   const own =

@@ -3,8 +3,7 @@
  * unless it dials from that address. Runs two members in a private network namespace.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -14,6 +13,7 @@ import { quorateCommand } from '../../support/quorate-process.ts';
 import { etcdCommand } from '../../support/real-etcd.ts';
 import type { Command } from '../../support/server-process.ts';
 import { targetKinds } from '../../support/target.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const HOSTS = ['10.99.0.1', '10.99.0.2'];
 /** By default, connections to 10.99.0.1 come from an address that no certificate names. */
@@ -27,13 +27,12 @@ ip route replace local 10.99.0.2 dev lo table local src 10.99.0.9
 const NAMESPACE = ability('root, unshare and ip', 'unshare', '-n', 'ip', 'link', 'set', 'lo', 'up');
 
 const folder = new CertificateFolder();
-let dir: string;
+const dir = tempDir('quorate-addresses-', afterAll);
 let running: ChildProcess | undefined;
 const flags: string[][] = [];
 
 withBundleForFile();
 beforeAll(async () => {
-  dir = await mkdtemp(join(tmpdir(), 'quorate-addresses-'));
   const authority = await folder.authority('ours');
   const peerUrl = (host: string): string => `https://${host}:2380`;
   for (const [i, host] of HOSTS.entries()) {
@@ -62,7 +61,6 @@ afterEach(async () => {
 });
 afterAll(async () => {
   folder.remove();
-  await rm(dir, { recursive: true, force: true });
 });
 
 /** Resolves with the log lines that show the outcome: both members serve, or one refused the other. */

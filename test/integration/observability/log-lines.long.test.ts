@@ -2,8 +2,7 @@
  * Log lines that operators, etcd's own tests and other tools rely on must be the same for etcd and quorate. Also checks
  * how the process appears from outside.
  */
-import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -12,11 +11,11 @@ import { ETCD, lacks, LINUX } from '../../support/needs.ts';
 import { etcdIsAtLeast } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { targetKinds } from '../../support/target.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { type ClusterMember, TestCluster } from '../../support/test-cluster.ts';
 
 const WITHIN = { timeout: 30_000 };
-const dir = mkdtempSync(join(tmpdir(), 'log-lines-'));
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
+const dir = tempDir('log-lines-', afterAll);
 
 withBundleForFile();
 

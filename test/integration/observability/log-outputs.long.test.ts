@@ -1,15 +1,11 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
-let dir = '';
-beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), 'log-outputs-'));
-});
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
+const dir = tempDir('log-outputs-', afterAll);
 
 it('a log file that cannot be opened fails the start with a one-line error, and no data is created', () => {
   const { file, args } = quorateCommand();

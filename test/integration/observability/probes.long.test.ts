@@ -1,9 +1,6 @@
 /**
  * What probes and Prometheus see on a member that waits for its peers, such as the first to start after a power cut.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
 import { http } from '../../support/http.ts';
@@ -11,12 +8,13 @@ import { quorateCommand } from '../../support/quorate-process.ts';
 import { etcdCommand } from '../../support/real-etcd.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 import { targetKinds } from '../../support/target.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 
 const commands = targetKinds().map((kind) => (kind === 'etcd' ? etcdCommand() : quorateCommand()));
 
 describe.each(commands)('the only running member of three [$kind]', (command) => {
-  const dataDir = mkdtempSync(join(tmpdir(), 'probes-'));
+  const dataDir = tempDir('probes-', afterAll);
   let server: ServerProcess;
   let starting: Promise<void>;
   let metricsUrl = '';
@@ -47,7 +45,6 @@ describe.each(commands)('the only running member of three [$kind]', (command) =>
   afterAll(async () => {
     await server.stop();
     await starting;
-    rmSync(dataDir, { recursive: true });
   });
 
   async function status(path: string): Promise<number> {

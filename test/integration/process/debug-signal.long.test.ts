@@ -1,9 +1,8 @@
 /** SIGUSR1 neither opens Node's debugger nor ends the process, however the command is started. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -11,6 +10,7 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { freePort, freePorts } from '../../support/free-port.ts';
 import { lacks, need } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const READY = 'ready to serve client requests';
@@ -47,7 +47,7 @@ async function serverFlags(): Promise<string[]> {
 }
 
 async function start([file = '', ...args]: readonly string[], ready = READY): Promise<Run> {
-  const dir = mkdtempSync(join(tmpdir(), 'debug-signal-'));
+  const dir = tempDir('debug-signal-');
   const debugPort = await freePort();
   const PATH = [dirname(process.execPath), process.env['PATH']].join(delimiter);
   const env = { ...process.env, PATH, NODE_OPTIONS: `--inspect-port=127.0.0.1:${debugPort}` };
@@ -56,7 +56,6 @@ async function start([file = '', ...args]: readonly string[], ready = READY): Pr
   onTestFinished(async () => {
     child.kill('SIGTERM');
     await exited;
-    rmSync(dir, { recursive: true, force: true });
   });
   const run: Run = { child, debugPort, output: '' };
   for (const stream of [child.stdout, child.stderr])

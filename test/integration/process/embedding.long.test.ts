@@ -11,6 +11,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startServer } from '../../../src/entry/embedded-server.ts';
 import { documentedExamples } from '../../package/documented-examples.ts';
 import { lacks, need } from '../../support/needs.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const run = promisify(execFile);
@@ -26,21 +27,15 @@ async function withClient<T>(hosts: string | string[], body: (client: Etcd3) => 
 
 describe('an embedded server', () => {
   test('keeps its keys in the given dataDir across a restart, and passes its log lines to onLog', async () => {
-    const dataDir = await mkdtemp(join(tmpdir(), 'embedding-'));
-    try {
-      const lines: string[] = [];
-      const first = await startServer({ dataDir, onLog: (line) => lines.push(line) });
-      await withClient(first.endpoint, (client) => client.put('a').value('1'));
-      await first.stop();
-      expect(lines.map((line) => (JSON.parse(line) as { msg: string }).msg)).toContain(
-        'ready to serve client requests',
-      );
-      const second = await startServer({ dataDir });
-      expect(await withClient(second.endpoint, (client) => client.get('a').string())).toBe('1');
-      await second.stop();
-    } finally {
-      await rm(dataDir, { recursive: true });
-    }
+    const dataDir = tempDir('embedding-');
+    const lines: string[] = [];
+    const first = await startServer({ dataDir, onLog: (line) => lines.push(line) });
+    await withClient(first.endpoint, (client) => client.put('a').value('1'));
+    await first.stop();
+    expect(lines.map((line) => (JSON.parse(line) as { msg: string }).msg)).toContain('ready to serve client requests');
+    const second = await startServer({ dataDir });
+    expect(await withClient(second.endpoint, (client) => client.get('a').string())).toBe('1');
+    await second.stop();
   });
 
   test('of three members accepts a write while one is stopped, and that member serves it after its restart', async () => {
@@ -100,7 +95,7 @@ describe('an embedded server', () => {
   });
 
   test('that cannot start leaves no temporary directory', async () => {
-    const temporary = await mkdtemp(join(tmpdir(), 'embedding-'));
+    const temporary = tempDir('embedding-');
     vi.stubEnv('TMPDIR', temporary);
     try {
       await expect(startServer({ flags: { 'listen-peer-urls': 'http://127.0.0.1:1' } })).rejects.toThrow('itself sets');
@@ -108,7 +103,6 @@ describe('an embedded server', () => {
       expect(readdirSync(temporary)).toEqual([]);
     } finally {
       vi.unstubAllEnvs();
-      await rm(temporary, { recursive: true });
     }
   });
 
@@ -119,15 +113,11 @@ describe('an embedded server', () => {
     const other = createServer();
     await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve));
     const { port } = other.address() as AddressInfo;
-    const dataDir = await mkdtemp(join(tmpdir(), 'embedding-'));
-    try {
-      await expect(startServer({ port, dataDir })).rejects.toThrow('EADDRINUSE');
-      await new Promise((resolve) => other.close(resolve));
-      // The next server can use the same directory and port.
-      await (await startServer({ port, dataDir })).stop();
-    } finally {
-      await rm(dataDir, { recursive: true });
-    }
+    const dataDir = tempDir('embedding-');
+    await expect(startServer({ port, dataDir })).rejects.toThrow('EADDRINUSE');
+    await new Promise((resolve) => other.close(resolve));
+    // The next server can use the same directory and port.
+    await (await startServer({ port, dataDir })).stop();
   });
 });
 

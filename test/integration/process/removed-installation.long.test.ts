@@ -1,8 +1,7 @@
 /** An upgrade removes the installed files of a running member, and the restart comes later. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
@@ -12,13 +11,13 @@ import { freePort } from '../../support/free-port.ts';
 import { addUser, call, putManyKeys, readManyKeys } from '../../support/late-features.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import type { Command } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 withBundleForFile();
 
 /** A copy of the bundle. */
 function install(): { readonly dir: string; readonly installed: string; readonly command: Command } {
-  const dir = mkdtempSync(join(tmpdir(), 'removed-installation-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = tempDir('removed-installation-');
   const installed = join(dir, 'opt');
   mkdirSync(installed);
   const { file, args } = quorateCommand();

@@ -1,6 +1,5 @@
 /** --root-password-file on real members. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { AnonymousClient } from '../../support/anonymous-client.ts';
@@ -10,13 +9,12 @@ import { ETCD, FIXED_ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 
 const PASSWORD = 'correct: hörse';
-const dir = mkdtempSync(join(tmpdir(), 'quorate-password-'));
+const dir = tempDir('quorate-password-', afterAll);
 let files = 0;
-
-afterAll(() => rmSync(dir, { recursive: true }));
 
 function flagFor(content: string | Uint8Array | undefined): string {
   const path = join(dir, String(files++));

@@ -1,25 +1,23 @@
 /** A unit with Type=notify: systemd waits until the server reports that it is ready. */
 import { EventEmitter } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { lacks, need, optional } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 
 const lacksAddOn = lacks(optional(need('Linux on x64', () => process.platform === 'linux' && process.arch === 'x64')));
 const { DgramSocketWrap } = lacksAddOn ? {} : createRequire(import.meta.url)('node-unix-socket-linux-x64-gnu');
 
-let dir = '';
+const dir = tempDir('notify-', afterAll);
 let manager: InstanceType<typeof DgramSocketWrap>;
 let server: ServerProcess | undefined;
 const notifications: string[] = [];
 
 beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), 'notify-'));
   const events = new EventEmitter();
   events.emit = events.emit.bind(events);
   events.on('_data', (message: Buffer) => notifications.push(message.toString()));
@@ -30,7 +28,6 @@ beforeAll(() => {
 });
 afterAll(() => {
   manager.close();
-  rmSync(dir, { recursive: true });
 });
 afterEach(async () => {
   await server?.stop();

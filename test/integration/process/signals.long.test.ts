@@ -1,11 +1,10 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { lastRestorePoint } from '#adapters/backup/catalog.ts';
 import { objectText, type ObjectName } from '#adapters/backup/names.ts';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
@@ -13,6 +12,7 @@ import { listBackup } from '#adapters/backup/read-chain.ts';
 import { freePort } from '../../support/free-port.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import type { Command } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 /** A member exits within 1.4 s even if something hangs. The rest allows for a busy machine. */
 const END_MS_MAX = 15_000;
@@ -21,11 +21,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 const HANGING_MS = 500;
 const never = new AbortController().signal;
 
-let dir = '';
-beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), 'signals-'));
-});
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
+const dir = tempDir('signals-', afterAll);
 
 interface Run {
   readonly child: ChildProcess;

@@ -1,6 +1,5 @@
 /** A clean-up deletes the files of a running member. It must promise nothing more, and hand out what it still has open. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
@@ -8,6 +7,7 @@ import { http } from '../../support/http.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
 import { eventually, until } from '../../support/until.ts';
 
@@ -22,8 +22,7 @@ async function deleteUnder({ server, client }: ClusterMember, path: string): Pro
 }
 
 async function restoreSnapshot(from: RawClient): Promise<RawClient> {
-  const dir = mkdtempSync(join(tmpdir(), 'deleted-wal-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const dir = tempDir('deleted-wal-');
   const [file, dataDir] = [join(dir, 'saved.db'), join(dir, 'data')];
   writeFileSync(file, Buffer.concat((await from.snapshot().drain()).map(({ blob }) => blob)));
   await quorateOutput('snapshot', 'restore', file, '--data-dir', dataDir);

@@ -3,7 +3,6 @@ import {
   appendFileSync,
   closeSync,
   mkdirSync,
-  mkdtempSync,
   openSync,
   rmSync,
   statfsSync,
@@ -12,7 +11,6 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, onTestFinished, type TestContext } from 'vitest';
@@ -21,6 +19,7 @@ import { http } from '../../support/http.ts';
 import { lacks, need } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient, RpcError } from '../../support/raw-client.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const VOLUME_BYTES = 24 * 1024 * 1024;
 const VALUE = Buffer.alloc(64 * 1024, 0x61);
@@ -36,7 +35,7 @@ function mount(...args: string[]): { ok: boolean; output: string } {
 }
 
 beforeEach((context: TestContext) => {
-  dir = mkdtempSync(join(tmpdir(), 'disk-full-'));
+  dir = tempDir('disk-full-');
   const { ok, output } = mount('-t', 'tmpfs', '-o', `size=${VOLUME_BYTES}`, 'tmpfs', dir);
   mounted = ok;
   context.skip(lacks(need(`permission to mount (${output})`, () => ok)));
@@ -44,7 +43,6 @@ beforeEach((context: TestContext) => {
 
 afterEach(() => {
   if (mounted) spawnSync('umount', ['-l', dir]);
-  rmSync(dir, { recursive: true, force: true });
 });
 
 /** Puts until one fails, and returns the acknowledged keys. */
@@ -183,7 +181,7 @@ it(
   'if the thin pool under the database runs out, puts fail with NOSPACE, and resume without loss once it grows and is disarmed',
   { timeout: 180_000 },
   async (context) => {
-    const thin = mkdtempSync(join(tmpdir(), 'thin-'));
+    const thin = tempDir('thin-');
     const volume = join(thin, 'volume');
     const reason = mountThin(volume);
     try {
@@ -209,7 +207,6 @@ it(
       await server.stop();
     } finally {
       if (reason === undefined) spawnSync('umount', ['-l', volume]);
-      rmSync(thin, { recursive: true, force: true });
     }
   },
 );

@@ -2,8 +2,7 @@
  * Floods fill real volumes that are smaller than the quota. A delete and a compaction must be enough to recover. Until a
  * volume is full, the backup, followers and snapshots must not notice that it is small.
  */
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
@@ -13,6 +12,7 @@ import { lacks } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { IS_FULL_LENGTH } from '../../support/test-length.ts';
 import { until } from '../../support/until.ts';
@@ -39,19 +39,13 @@ const FULL_MS = 3000;
 const TXN_OPERATIONS = 128;
 const patient = { timeoutMs: 120_000 };
 
-function temporaryDir(): string {
-  const dir = mkdtempSync(join(tmpdir(), 'full-volume-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
-  return dir;
-}
-
 interface OnVolumes extends TestCluster {
   volumeOf(member: ClusterMember): SmallVolume;
   logOf(member: ClusterMember): string;
 }
 
 async function startOnVolumes(members: number, megabytes: number, ...flags: string[]): Promise<OnVolumes> {
-  const root = temporaryDir();
+  const root = tempDir('full-volume-');
   const volumes = new Map<string, SmallVolume>();
   const kinds = Array.from({ length: members }, () => 'quorate' as const);
   // A defragmentation would hide whether the free pages are reused.
@@ -75,7 +69,7 @@ async function startOnVolumes(members: number, megabytes: number, ...flags: stri
 
 /** A backup on a share that can be away. */
 class Share {
-  readonly #root = temporaryDir();
+  readonly #root = tempDir('full-volume-');
   readonly url = `file://${this.#root}/mounted/backup`;
 
   constructor() {
@@ -97,7 +91,7 @@ class Share {
   }
 
   async restore(...flags: string[]): Promise<RawClient> {
-    const dataDir = join(temporaryDir(), 'data');
+    const dataDir = join(tempDir('full-volume-'), 'data');
     await quorateOutput('restore', '--from', this.url, '--data-dir', dataDir, ...flags);
     const server = await startQuorate({ dataDir });
     const client = new RawClient(server.endpoint);

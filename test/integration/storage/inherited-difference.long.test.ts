@@ -1,6 +1,5 @@
 /** One member of three starts with a key that the others lack. No repair by the majority may delete that key. */
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -13,6 +12,7 @@ import { startEtcd } from '../../support/real-etcd.ts';
 import { releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -26,8 +26,7 @@ const DECISION_MS = 4000;
 
 /** etcd starts the members, because quorate refuses to bootstrap from different snapshots. */
 async function startDiffering(): Promise<{ dir: string; complete: ClusterMember; other: ClusterMember }> {
-  const dir = mkdtempSync(join(tmpdir(), 'inherited-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = tempDir('inherited-');
   const source = await startEtcd();
   const client = new RawClient(source.endpoint);
   for (const [key, value] of Object.entries({ common: 'on all members', extra: ONLY_COPY })) {

@@ -1,13 +1,12 @@
 /** Kernels with pages of 64 kB, imitated by a preloaded library. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { auditPages } from '#adapters/storage/lmdb/page-audit.ts';
 import { commit, withView } from '../../conformance/backend/support.ts';
 import { lacks, LINUX, program } from '../../support/needs.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const KERNEL_PAGE_BYTES = 65_536;
 /** Only LMDB's add-on sees the other size, because Node's own mappings must match the real one. */
@@ -23,12 +22,6 @@ long sysconf(int name) {
 }`;
 const BACKEND = import.meta.resolve('#adapters/storage/lmdb/backend.ts');
 
-function newDir(): string {
-  const dir = mkdtempSync(join(tmpdir(), 'page-size-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
-  return dir;
-}
-
 /** As 0.7.0 did on a kernel with this page size. The package's public API needs a process of its own. */
 function createWithPackage(options: { path: string; pageSize: number }): void {
   const script = `require('lmdb').open(${JSON.stringify({ ...options, overlappingSync: false })}).openDB('rev')`;
@@ -36,7 +29,7 @@ function createWithPackage(options: { path: string; pageSize: number }): void {
 }
 
 test.skipIf(lacks(LINUX, program('cc')))('a new database has pages of 4 kB on a kernel with larger ones', () => {
-  const dir = newDir();
+  const dir = tempDir('page-size-');
   const [LD_PRELOAD, path] = [join(dir, 'sysconf.so'), join(dir, 'data.mdb')];
   execFileSync('cc', ['-std=gnu23', '-shared', '-fPIC', '-o', LD_PRELOAD, '-xc', '-'], { input: SOURCE });
   const create = `(await import('${BACKEND}')).openLmdbBackend(${JSON.stringify({ path })}).close()`;
@@ -47,7 +40,7 @@ test.skipIf(lacks(LINUX, program('cc')))('a new database has pages of 4 kB on a 
 test.each([16_384, KERNEL_PAGE_BYTES])(
   'a database with pages of %i bytes opens, and keeps its rows',
   async (pageSize) => {
-    const path = join(newDir(), 'data.mdb');
+    const path = join(tempDir('page-size-'), 'data.mdb');
     createWithPackage({ path, pageSize });
     const rows = [10, 5000, 200_000].map((bytes) => [Buffer.from(`key ${bytes}`), Buffer.alloc(bytes, bytes)] as const);
     for (const row of rows) {

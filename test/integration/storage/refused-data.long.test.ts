@@ -4,7 +4,6 @@
 import { spawnSync } from 'node:child_process';
 import {
   closeSync,
-  mkdtempSync,
   openSync,
   readdirSync,
   readFileSync,
@@ -13,7 +12,6 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { alterDatabase } from '../../support/altered-database.ts';
@@ -25,10 +23,11 @@ import { RawClient } from '../../support/raw-client.ts';
 import { startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
 
-let dir: string;
+const dir = tempDir('refused-data-', afterAll);
 /** Three directories: a member's own, another member's, and the first one's from some writes earlier. */
 let own: string;
 let others: string;
@@ -37,13 +36,11 @@ let earlier: string;
 withBundleForFile();
 
 beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'refused-data-'));
   [own, others, earlier] = [join(dir, 'own'), join(dir, 'others'), join(dir, 'earlier')];
   for (const dataDir of [own, others]) await written(await startQuorate({ dataDir }), 'SIGTERM');
   copy(own, earlier);
   await written(await startQuorate({ dataDir: own }), 'SIGTERM');
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 /** Makes some writes, and stops the server with the signal. */
 async function written(server: ServerProcess, signal: NodeJS.Signals): Promise<void> {

@@ -1,11 +1,10 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { threadVerifier } from '#adapters/workers/verify-thread.ts';
 import { lmdbOf, openSmallDatabase } from '../../support/databases.ts';
 import { Target } from '../../support/target.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const MB = 1_000_000;
 const KEYS = 40;
@@ -33,11 +32,10 @@ test('a scrub releases its commit before it reads the WAL, and reads the WAL at 
   const target = await Target.start('quorate');
   onTestFinished(() => target.stop());
   await target.client.put({ key: 'key', value: Buffer.alloc(MB) });
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-scrub-'));
+  const dir = tempDir('quorate-scrub-');
   const database = openSmallDatabase(join(dir, 'db'));
   onTestFinished(() => {
     database.close();
-    rmSync(dir, { recursive: true });
   });
   const views = (): number => lmdbOf(database).openViews();
   const before = views();

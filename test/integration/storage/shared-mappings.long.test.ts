@@ -1,11 +1,11 @@
 /** File systems that lack shared mappings, imitated by a preloaded library. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { constants, tmpdir } from 'node:os';
+import { constants } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { lacks, LINUX, program } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const SOURCE = `#include <errno.h>
 #include <linux/mman.h>
@@ -25,8 +25,7 @@ test.skipIf(lacks(LINUX, program('cc'))).each([
 ] as const)(
   'a member names its file if mappings fail with %s from %i bytes on, and serves once they work',
   async (errno, bytes) => {
-    const dir = mkdtempSync(join(tmpdir(), 'mappings-'));
-    onTestFinished(() => rmSync(dir, { recursive: true }));
+    const dir = tempDir('mappings-');
     const [LD_PRELOAD, dataDir] = [join(dir, 'mmap.so'), join(dir, 'data')];
     execFileSync('cc', ['-std=gnu23', '-shared', '-fPIC', '-o', LD_PRELOAD, '-xc', '-'], { input: SOURCE });
     for (const state of ['new', 'used']) {

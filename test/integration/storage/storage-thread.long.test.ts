@@ -1,6 +1,5 @@
 /** The real storage thread, on a real database file. */
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { fromBinaryString } from '#core/base/bytes.ts';
@@ -9,6 +8,7 @@ import { StorageThread } from '#adapters/workers/storage-thread.ts';
 import { defragment } from '../../conformance/backend/support.ts';
 import { StoreRig } from '../../model/mvcc-rig.ts';
 import { lmdbOf, openSmallDatabase } from '../../support/databases.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 
 const KEY = fromBinaryString('key');
@@ -16,7 +16,7 @@ const ABSENT = fromBinaryString('absent');
 const VALUE = Buffer.alloc(20_000, 'prefetched');
 
 async function setUp() {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-storage-'));
+  const dir = tempDir('quorate-storage-');
   const path = join(dir, 'data.mdb');
   // Without a journal, because a prefetch ignores the keys in it.
   const rig = new StoreRig(openSmallDatabase(path, 0));
@@ -28,7 +28,6 @@ async function setUp() {
   onTestFinished(async () => {
     await thread.stop();
     rig.close();
-    rmSync(dir, { recursive: true });
   });
   const txn = rig.store.begin();
   txn.put(KEY, VALUE, 0n);

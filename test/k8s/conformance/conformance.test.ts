@@ -1,23 +1,15 @@
 /** The bookkeeping of `npm run conformance`. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { outcomeOf } from './e2e.ts';
 import { parseOptions } from './options.ts';
 import { Results, type Run } from './results.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const SET_UP = { target: 'quorate', e2eVersion: 'v1.37.3', hasSubstitutes: true, killEverySeconds: 0 };
 const SOUND: Run = { image: 'a1', kills: 0, equalHashes: 'equal', problems: [] };
 
-function folder(): string {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-results-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
-  return dir;
-}
-
 test('results are resumed only on request, and only in the same set-up', () => {
-  const dir = folder();
+  const dir = tempDir('quorate-results-');
   const first = new Results(dir, SET_UP, false);
   first.add('a', 'failed');
   first.save();
@@ -37,7 +29,7 @@ test.each([
   ['no comparison', 'passed', [{ image: 'a1', kills: 0, problems: [] }], false],
   ['different hashes in an earlier run', 'passed', [{ image: 'a1', kills: 0, problems: ['differs'] }, SOUND], false],
 ] as const)('the verdict on %s', (_, outcome, runs, hasPassed) => {
-  const results = new Results(folder(), SET_UP, false);
+  const results = new Results(tempDir('quorate-results-'), SET_UP, false);
   results.add('a', outcome);
   results.runs.push(...(runs as readonly Run[]));
   expect(results.summary(['a']).hasPassed).toBe(hasPassed);

@@ -1,5 +1,3 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
@@ -7,6 +5,7 @@ import { SeededRandom } from '#core/base/random.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { StoreRig } from '../../model/mvcc-rig.ts';
 import { expectSameEverywhere, step } from '../../model/mvcc-steps.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { sampleSize } from '../../support/test-length.ts';
 
 const MEMORY_SEEDS = sampleSize(60);
@@ -38,7 +37,7 @@ test.each(seeds(MEMORY_SEEDS))(
 test.each(seeds(LMDB_SEEDS))(
   'the MVCC store on LMDB matches its reference model under random operations, seed %i',
   async (seed) => {
-    const dir = await mkdtemp(join(tmpdir(), 'mvcc-lmdb-'));
+    const dir = tempDir('mvcc-lmdb-');
     const open = (): ReturnType<typeof openDatabase> => openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
     const random = new SeededRandom(seed);
     const rig = new StoreRig(open());
@@ -58,6 +57,5 @@ test.each(seeds(LMDB_SEEDS))(
     const reopened = new StoreRig(open(), rig.model);
     expectSameEverywhere(reopened);
     reopened.close();
-    await rm(dir, { recursive: true });
   },
 );

@@ -1,13 +1,11 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { LogGenerator } from '../../../bench/replay/log.ts';
 import { Replayer } from '../../../bench/replay/replayer.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 async function stateHashOf(seed: number, isRestarted: boolean): Promise<number> {
-  const directory = mkdtempSync(join(tmpdir(), 'replay-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = tempDir('replay-');
   const log = new LogGenerator({ nodes: 100, pods: 100, objectBytes: 2000, periodSeconds: 10, seed });
   let replayer = new Replayer(join(directory, 'data.mdb'));
   await replayer.replay(log.preload());

@@ -1,5 +1,4 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { Measurement } from '../../../bench/case.ts';
@@ -10,6 +9,7 @@ import { amount, markdown } from '../../../bench/report/markdown.ts';
 import { type Results, type Row, rowsOf } from '../../../bench/report/results.ts';
 import { writeResults } from '../../../bench/report/write.ts';
 import type { CaseRun } from '../../../bench/runner.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const rate = (value: number): Measurement => ({ name: 'rate', unit: '/s', better: 'more', value, headline: true });
 const healthy = (value: number): Measurement => ({ name: 'until healthy', unit: 'ms', better: 'less', value });
@@ -103,24 +103,20 @@ test('the chart is an SVG with the headline figures that have a ratio', () => {
 });
 
 test('results of the same day do not overwrite each other', () => {
-  const dir = mkdtempSync(join(tmpdir(), 'bench-report-'));
-  try {
-    writeResults(dir, results(rowsOf(PUT)));
-    writeResults(dir, { ...results(rowsOf(RESTART)), rounds: 7 });
-    expect(readdirSync(dir).sort()).toEqual(
-      [
-        '2025-03-04-2.json',
-        '2025-03-04-2.md',
-        '2025-03-04-2.svg',
-        '2025-03-04.json',
-        '2025-03-04.md',
-        '2025-03-04.svg',
-      ].sort(),
-    );
-    expect(JSON.parse(readFileSync(join(dir, '2025-03-04.json'), 'utf8'))).toEqual(results(rowsOf(PUT)));
-  } finally {
-    rmSync(dir, { recursive: true });
-  }
+  const dir = tempDir('bench-report-');
+  writeResults(dir, results(rowsOf(PUT)));
+  writeResults(dir, { ...results(rowsOf(RESTART)), rounds: 7 });
+  expect(readdirSync(dir).sort()).toEqual(
+    [
+      '2025-03-04-2.json',
+      '2025-03-04-2.md',
+      '2025-03-04-2.svg',
+      '2025-03-04.json',
+      '2025-03-04.md',
+      '2025-03-04.svg',
+    ].sort(),
+  );
+  expect(JSON.parse(readFileSync(join(dir, '2025-03-04.json'), 'utf8'))).toEqual(results(rowsOf(PUT)));
 });
 
 test("a path's file system is that of its longest matching mount point", () => {

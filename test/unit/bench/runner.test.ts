@@ -1,18 +1,15 @@
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { type BenchCase, cost } from '../../../bench/case.ts';
 import { runCases } from '../../../bench/runner.ts';
 import type { ServerKind, ServerSpec } from '../../../bench/servers/server.ts';
 import { SIZES } from '../../../bench/sizes.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 let workDir: string;
 beforeEach(() => {
-  workDir = mkdtempSync(join(tmpdir(), 'bench-runner-'));
-});
-afterEach(() => {
-  rmSync(workDir, { recursive: true, force: true });
+  workDir = tempDir('bench-runner-');
 });
 
 const spec = (kind: ServerKind): ServerSpec => ({

@@ -1,8 +1,7 @@
 /** What the Helm chart renders. test/kind/chart.test.ts installs it. */
 import { spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -13,6 +12,7 @@ import { CertificateFolder } from '../../support/certificates.ts';
 import { lacks, program } from '../../support/needs.ts';
 import { grafanaDashboard } from '../../../scripts/grafana-dashboard.ts';
 import { promqlUse } from '../../support/promql.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const CHART = join(REPO, 'deploy/helm/quorate');
@@ -126,8 +126,7 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
       { recorded: [], isCreated: true },
       { recorded: ['store-0'], isCreated: false },
     ])('is created while the bootstrap record lists $recorded: $isCreated', ({ recorded, isCreated }) => {
-      const dir = mkdtempSync(join(tmpdir(), 'quorate-volume-'));
-      onTestFinished(() => rmSync(dir, { recursive: true }));
+      const dir = tempDir('quorate-volume-');
       const pod = podOf(onVolume(dir));
       const { command, workingDir, volumeMounts } = pod.initContainers![0]!;
       expect(volumeMounts).toContainEqual({ name: 'backup', mountPath: dir });
@@ -157,8 +156,7 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
   test.each([true, false])(
     'has a restore Job that sets old data aside, and refuses a token that was already used (the volume had data: %s)',
     (hadData) => {
-      const cwd = mkdtempSync(join(tmpdir(), 'quorate-volume-'));
-      onTestFinished(() => rmSync(cwd, { recursive: true }));
+      const cwd = tempDir('quorate-volume-');
       const args = ofKind(restoring('a'), 'Job')[0]!.spec.template.spec.initContainers![0]!.command.slice(1);
       const keepOldData = () => spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
       if (hadData) mkdirSync(join(cwd, 'data/old'), { recursive: true });

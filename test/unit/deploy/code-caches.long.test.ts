@@ -3,23 +3,17 @@
  * (docs/internals/adr/0006-start.md).
  */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
 import nodeOptions from '../../../scripts/node-options.json' with { type: 'json' };
 import { quorateCommand, withBundle } from '../../support/quorate-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const BUILD_MS = 60_000;
 
-let dir: string;
-
-beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), 'quorate-caches-'));
-});
-
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
+const dir = tempDir('quorate-caches-', afterAll);
 
 test("V8 accepts Node's code cache for built-in modules under the server's options", async () => {
   const { compiledWithCache, compiledWithoutCache } = (await outputOf(

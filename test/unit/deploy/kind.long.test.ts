@@ -2,7 +2,6 @@
 import { spawnSync } from 'node:child_process';
 import { X509Certificate, randomInt } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -18,11 +17,10 @@ import {
   templateFile,
 } from '../../../scripts/kind/plan.ts';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
-const dir = mkdtempSync(join(tmpdir(), 'quorate-kind-'));
-
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = tempDir('quorate-kind-', afterAll);
 
 function plan(more: Partial<KindPlan> = {}): KindPlan {
   return { name: 'quorate', size: 1, tls: false, dir, network: 'kind', image: 'quorate', ...more };

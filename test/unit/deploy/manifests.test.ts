@@ -1,13 +1,13 @@
 /** The examples in deploy/ and the Dockerfile parse, have valid references, and use flags that the server accepts. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { lacks, program as tool } from '../../support/needs.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const DEPLOY = join(REPO, 'deploy');
@@ -314,26 +314,22 @@ describe('the systemd unit', () => {
   });
 
   test.skipIf(lacks(tool('systemd-analyze')))('passes systemd-analyze verify', () => {
-    const dir = mkdtempSync(join(tmpdir(), 'quorate-unit-'));
-    try {
-      // systemd-analyze checks that the program exists.
-      const program = join(dir, 'node');
-      mkdirSync(dirname(program), { recursive: true });
-      writeFileSync(program, '', { mode: 0o755 });
-      const verify = (unit: string): { status: number | null; complaints: string[] } => {
-        writeFileSync(join(dir, 'quorate.service'), unit.replace('/opt/quorate/quorate', program));
-        const { status, stderr } = spawnSync('systemd-analyze', ['verify', join(dir, 'quorate.service')], {
-          encoding: 'utf8',
-        });
-        const complaints = stderr.split('\n').filter((line) => line.includes('quorate.service'));
-        return { status, complaints };
-      };
-      const { unit } = systemd();
-      expect(verify(unit)).toEqual({ status: 0, complaints: [] });
-      expect(verify(unit.replace('Type=notify', 'Typo=notify')).complaints.join()).toContain('Typo');
-    } finally {
-      rmSync(dir, { recursive: true });
-    }
+    const dir = tempDir('quorate-unit-');
+    // systemd-analyze checks that the program exists.
+    const program = join(dir, 'node');
+    mkdirSync(dirname(program), { recursive: true });
+    writeFileSync(program, '', { mode: 0o755 });
+    const verify = (unit: string): { status: number | null; complaints: string[] } => {
+      writeFileSync(join(dir, 'quorate.service'), unit.replace('/opt/quorate/quorate', program));
+      const { status, stderr } = spawnSync('systemd-analyze', ['verify', join(dir, 'quorate.service')], {
+        encoding: 'utf8',
+      });
+      const complaints = stderr.split('\n').filter((line) => line.includes('quorate.service'));
+      return { status, complaints };
+    };
+    const { unit } = systemd();
+    expect(verify(unit)).toEqual({ status: 0, complaints: [] });
+    expect(verify(unit.replace('Type=notify', 'Typo=notify')).complaints.join()).toContain('Typo');
   });
 });
 

@@ -1,18 +1,12 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { Journal } from '../../../scripts/release-check/journal.ts';
 import { exitStatus, resultOf, summary } from '../../../scripts/release-check/report.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
-
-function scratchDir(): string {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-release-check-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
-  return dir;
-}
 
 function run(file: string, args: string[], env: Record<string, string>) {
   return spawnSync(file, args, { cwd: REPO, encoding: 'utf8', env: { PATH: process.env['PATH'], ...env } });
@@ -37,7 +31,7 @@ describe('the release check', () => {
   });
 
   test('names what a part lacks, and the parts that were not selected', () => {
-    const empty = scratchDir();
+    const empty = tempDir('quorate-release-check-');
     const { status, stdout } = run(process.execPath, [MAIN, 's3', 'migration'], { ETCD_BIN_DIR: empty });
     expect(status).toBe(3);
     expect(stdout).toContain(`skipped migration: ETCD_BIN_DIR=${empty} has no etcd, etcdctl, etcdutl`);
@@ -46,7 +40,7 @@ describe('the release check', () => {
   });
 
   test('does not pass a part on another series of etcd', () => {
-    const bin = scratchDir();
+    const bin = tempDir('quorate-release-check-');
     for (const name of ['etcd', 'etcdctl', 'etcdutl']) {
       writeFileSync(join(bin, name), '#!/bin/sh\necho etcd Version: 3.7.5\n', { mode: 0o755 });
     }
@@ -56,7 +50,7 @@ describe('the release check', () => {
   });
 
   test('resumes with the results of the parts that finished on the same sources', () => {
-    const repo = scratchDir();
+    const repo = tempDir('quorate-release-check-');
     run('git', ['init', repo], {});
     writeFileSync(join(repo, '.gitignore'), '.cache');
     const edit = (text: string): void => writeFileSync(join(repo, 'source'), text);
@@ -96,7 +90,7 @@ describe.for([
     ['Docker', ['scripts/docker/with-engine.sh', 'true'], 'no Docker engine'],
     ['Kind', ['scripts/kind-test/run.sh', 'one-member'], 'skipped:'],
   ] as const)(`the %s step ${outcome} on a machine that cannot run an engine`, ([, args, reason]) => {
-    const bin = scratchDir();
+    const bin = tempDir('quorate-release-check-');
     writeFileSync(join(bin, 'docker'), '#!/bin/sh\nexit 1\n', { mode: 0o755 });
     writeFileSync(join(bin, 'id'), '#!/bin/sh\necho 1000\n', { mode: 0o755 });
     const { status, stderr } = run('bash', [...args], { CI, PATH: `${bin}:${process.env['PATH']}` });
@@ -106,7 +100,7 @@ describe.for([
 });
 
 test('with CI=true, a vitest run that skips every test fails, and its tally lists the tests', () => {
-  const file = join(scratchDir(), 'tally.json');
+  const file = join(tempDir('quorate-release-check-'), 'tally.json');
   const args = ['node_modules/vitest/vitest.mjs', 'run', 'test/unit/layers.test.ts', '-t', 'matches no title'];
   const { status, stderr } = run(process.execPath, args, { CI: 'true', TEST_TALLY_FILE: file });
   expect(stderr).toContain('no test passed');

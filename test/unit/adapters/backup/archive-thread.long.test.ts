@@ -1,6 +1,5 @@
 /** The archive in a worker thread behaves like the one on the main thread, and its errors reach the caller. */
-import { mkdtemp, readdir, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Worker } from 'node:worker_threads';
@@ -9,6 +8,7 @@ import { objectText, type GenerationName } from '#adapters/backup/names.ts';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { readObject } from '#adapters/backup/read-chain.ts';
 import { ArchiveThread } from '#adapters/workers/archive-thread.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const generation: GenerationName = { number: 1, tag: '0badcafe', key: 'plain' };
 const name = (index: number): string =>
@@ -26,14 +26,13 @@ let url: string;
 let archive: ArchiveThread | undefined;
 
 beforeEach(async () => {
-  dir = await mkdtemp(join(tmpdir(), 'archive-thread-'));
+  dir = tempDir('archive-thread-');
   url = pathToFileURL(join(dir, 'backup')).href;
 });
 
 afterEach(async () => {
   await archive?.close();
   archive = undefined;
-  await rm(dir, { recursive: true });
 });
 
 function chunk(at: number): Uint8Array {

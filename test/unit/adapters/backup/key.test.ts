@@ -1,11 +1,10 @@
-import { mkdtempSync, rmSync, writeFileSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { readBackupKey, parseEncryptionKey } from '#adapters/backup/key.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'quorate-key-'));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = tempDir('quorate-key-', afterAll);
 
 function keyFile(content: string): string {
   writeFileSync(join(dir, 'key'), content);

@@ -1,10 +1,10 @@
-import { renameSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { renameSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { createLogger } from '#adapters/observability/logger.ts';
 import { RotatingFile, type RotationOptions } from '#adapters/observability/rotating-file.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const OPTIONS: RotationOptions = { sizeBytesMax: 100, ageMsMax: 0, backupsMax: 0, localTime: false, compress: false };
 const LINE = `${'x'.repeat(39)}\n`;
@@ -14,11 +14,9 @@ let dir = '';
 let nowMs = 0;
 
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'rotating-'));
+  dir = tempDir('rotating-');
   nowMs = Date.UTC(2026, 0, 31, 23, 59, 59, 123);
 });
-
-afterEach(() => rmSync(dir, { recursive: true, force: true }));
 
 function open(options: Partial<RotationOptions> = {}, name = 'etcd.log'): RotatingFile {
   return new RotatingFile(join(dir, name), { ...OPTIONS, ...options }, () => nowMs);

@@ -1,8 +1,7 @@
 /** Members that talk over TLS and over unix sockets. */
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import net from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { HttpPeerCalls } from '#adapters/peer/http-peer-calls.ts';
@@ -13,12 +12,12 @@ import { TlsEndpoint } from '#adapters/platform/tls/tls-endpoint.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { type Authority, CertificateFolder, type Issued } from '../../../support/certificates.ts';
 import { Link } from '../../../support/network/link.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 import { mutualTls } from '../../../support/tls-settings.ts';
 import { TestNode, expectSoon, heartbeat, stopAll } from './support/node.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'quorate-peer-tls-'));
+const dir = tempDir('quorate-peer-tls-', afterAll);
 afterEach(stopAll);
-afterAll(() => rmSync(dir, { recursive: true }));
 
 async function expectMessagesBothWays(a: TestNode, b: TestNode): Promise<void> {
   await expectSoon(() => a.transport.activeSince(b.id) !== undefined && b.transport.activeSince(a.id) !== undefined);

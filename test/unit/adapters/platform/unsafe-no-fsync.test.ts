@@ -1,10 +1,10 @@
 import fs from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { File } from '#core/ports/file-system.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { lacks, LINUX } from '../../../support/needs.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 function isSynchronous(fd: number): boolean {
   const [, flags = ''] = /flags:\s+(\d+)/.exec(fs.readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8')) ?? [];
@@ -14,11 +14,10 @@ function isSynchronous(fd: number): boolean {
 test.skipIf(lacks(LINUX)).each([false, true])(
   'an append syncs unless unsafeNoFsync is set: %s',
   async (unsafeNoFsync) => {
-    const dir = fs.mkdtempSync(join(tmpdir(), 'quorate-no-fsync-'));
+    const dir = tempDir('quorate-no-fsync-');
     const [write, sync] = [vi.spyOn(fs, 'write'), vi.spyOn(fs, 'fdatasync')];
     onTestFinished(() => {
       vi.restoreAllMocks();
-      fs.rmSync(dir, { recursive: true });
     });
     const files = new NodeFileSystem({ unsafeNoFsync });
     const created = await new Promise<File>((resolve) =>

@@ -1,7 +1,6 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { flockHolder } from '#adapters/platform/flock-holder.ts';
@@ -13,6 +12,7 @@ import { createWal, openWal } from '#adapters/storage/wal/open.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { MemoryFileSystem } from '../../../support/memory-file-system.ts';
 import { lacks, LINUX, program } from '../../../support/needs.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const SRC = new URL('../../../../src/adapters/', import.meta.url).href;
 const HOLDER = `
@@ -36,11 +36,10 @@ let dir: string;
 const holders: ChildProcess[] = [];
 
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'quorate-lock-'));
+  dir = tempDir('quorate-lock-');
 });
 afterEach(() => {
   for (const holder of holders.splice(0)) holder.kill('SIGKILL');
-  rmSync(dir, { recursive: true });
 });
 
 function lockDirectory(memberDir: string, files: FileSystem = new NodeFileSystem()): DirectoryLock {

@@ -1,14 +1,14 @@
 /** The files that a repair, a restore and a conversion keep. */
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { replaceDatabase, settleReplacement } from '#member/bootstrap/repair/damaged-files.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { clearMemberDir } from '#member/restore/clear-member-dir.ts';
 import { writeFileAtomic } from '#adapters/storage/atomic-files.ts';
 import { DAMAGED_FILE, DATABASE_FILE, isAuxiliaryFile } from '#adapters/storage/database-files.ts';
 import { DATABASE_DIR, DataDirectory } from './data-directory.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const [OLD, NEW] = [1, 2];
 
@@ -40,8 +40,7 @@ test.each(['kill', 'crash'] as const)(
 );
 
 test('a restore at startup moves a renamed database folder aside instead of deleting it', () => {
-  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-clear-'));
-  onTestFinished(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = tempDir('quorate-clear-');
   mkdirSync(join(dataDir, 'member/snap.bak'), { recursive: true });
   writeFileSync(join(dataDir, 'member/snap.bak', DATABASE_FILE), 'data');
   clearMemberDir(dataDir, silentLogger);

@@ -1,12 +1,12 @@
 /** The reader of format 1, on the recorded directory of release 0.2.0 with one damaged page at a time. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { Format1Rows } from '#member/migrate/format-1-file.ts';
 import { DatabaseError } from '#adapters/storage/bbolt/database-error.ts';
 import { LOWER_AT } from '#adapters/storage/lmdb/page-format.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const PAGE_BYTES = 4096;
 const META_PAGES = 2;
@@ -32,8 +32,7 @@ test.each<[string, (page: Buffer) => unknown]>([
   ['is zeroed', (page) => page.fill(0)],
   ['has lost its last node', (page) => page.writeUInt16LE(Math.max(0, page.readUInt16LE(LOWER_AT) - 2), LOWER_AT)],
 ])('no revision is silently lost if a page %s', (_, damage) => {
-  const dir = mkdtempSync(join(tmpdir(), 'format-1-file-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const dir = tempDir('format-1-file-');
   const path = join(dir, 'quorate.mdb');
   const intact = execFileSync('tar', ['-xzOf', ARCHIVE, 'plain/member/snap/quorate.mdb']);
   const outcomes = new Set<number | 'refused'>();

@@ -1,15 +1,13 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { must } from '#core/base/assert.ts';
 import { format1BytesInUse } from '#member/migrate/format-1-file.ts';
 import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
 import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 test('the size in use of a format 1 file excludes its free pages', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'format-1-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const dir = tempDir('format-1-');
   const path = join(dir, 'data.mdb');
   const backend = openLmdbBackend({ path, noSync: true });
   const buffer = new WriteBuffer(backend);

@@ -1,15 +1,15 @@
 /** Data whose revision etcdutl has raised beyond what a number holds. */
 import { hash } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { EMPTY } from '#core/base/bytes.ts';
 import { encodeKeyValue } from '#core/mvcc/key-value.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
 import { startQuorate } from '../../../support/quorate-process.ts';
 import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const TOO_LARGE = 2n ** 53n + 1n;
 const REFUSAL = `revision ${TOO_LARGE}, above quorate's limit of 9007199254740991`;
@@ -18,10 +18,9 @@ let dir: string;
 let dataDir: string;
 
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'revision-limit-'));
+  dir = tempDir('revision-limit-');
   dataDir = join(dir, 'data');
 });
-afterEach(() => rmSync(dir, { recursive: true }));
 
 function snapshotAt(revision: bigint, value: Uint8Array = EMPTY): string {
   const file = new NodeFileSystem().open(join(dir, 'db'), 'create');

@@ -1,6 +1,5 @@
 /** A replay's memory and disk space depend on the database and the memory plan, and not on the length of the log. */
-import { copyFileSync, lstatSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { memoryLimitBytes } from '#adapters/platform/memory-limit.ts';
@@ -15,6 +14,7 @@ import { bootstrapDirectory, directoryAccess, memberDeps } from '#member/offline
 import { replayLog } from '#member/offline/replay-log.ts';
 import { readRaftState } from '#member/restore/restore-backup.ts';
 import { planMemory } from '#server/memory-plan.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const MIB = 1024 ** 2;
 const ROUNDS = 40;
@@ -22,17 +22,14 @@ const ROUNDS = 40;
 const KEYS = 10;
 const VALUE = new Uint8Array(MIB / KEYS).fill(7);
 
-let root: string;
+const root = tempDir('quorate-replay-', afterAll);
 
 beforeAll(async () => {
-  root = mkdtempSync(join(tmpdir(), 'quorate-replay-'));
   const dataDir = join(root, 'empty');
   await bootstrapDirectory(dataDir, 'a', 'http://127.0.0.1:2380', 'token');
   const directory = { dataDir, walDir: '', workDir: join(root, 'copy'), committedOnly: false };
   await directoryAccess.saveDirectory(directory, join(root, 'empty.db'), () => {});
 });
-
-afterAll(() => rmSync(root, { recursive: true }));
 
 /** Resolves to the database's applied index. */
 async function prepare(workDir: string): Promise<number> {

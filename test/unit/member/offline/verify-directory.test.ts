@@ -1,5 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { isDamage } from '#core/base/damage.ts';
@@ -8,6 +7,7 @@ import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
 import { commit } from '#adapters/storage/bbolt/fill-database.ts';
 import { appliedIndexOf } from '#member/offline/verify-directory.ts';
 import { openSmallDatabase } from '../../../support/databases.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 function failureOf(path: string): unknown {
   try {
@@ -18,14 +18,13 @@ function failureOf(path: string): unknown {
 }
 
 test('appliedIndexOf reports a truncated database as damage after any number of commits, but not a missing one', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'applied-index-'));
+  const dir = tempDir('applied-index-');
   const [intact, truncated] = [join(dir, 'intact.mdb'), join(dir, 'truncated.mdb')];
   const database = openSmallDatabase(intact, 20_000);
   const buffer = new WriteBuffer(database);
   onTestFinished(() => {
     buffer.close();
     database.close();
-    rmSync(dir, { recursive: true });
   });
   for (let commits = 1; commits <= 12; commits++) {
     buffer.put('lease', Uint8Array.of(1), Uint8Array.of(commits));

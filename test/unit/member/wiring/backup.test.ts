@@ -1,9 +1,8 @@
 /** Startup warnings about the backup destination. */
 import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import type { BackedUpMember } from '#adapters/backup/member-log.ts';
 import { parseCommandLine } from '#adapters/config/command-line.ts';
 import { Scope } from '#server/scope.ts';
@@ -13,6 +12,7 @@ import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { lacks, LINUX, need } from '../../../support/needs.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 import { settle } from '../../../support/until.ts';
 
 /** A separate file system on nearly every Linux system. */
@@ -39,11 +39,9 @@ const follower: BackedUpMember = {
 };
 
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'backup-destination-'));
+  dir = tempDir('backup-destination-');
   warnings = [];
 });
-
-afterEach(() => rmSync(dir, { recursive: true }));
 
 /** Starts a member with its data in `dir`, and returns the warnings logged once the destination was checked. */
 async function warningsFor(backupDir: string, expected = 0): Promise<string[]> {

@@ -1,14 +1,13 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { enableAuthentication, hasOpenPeerPort, passwordIn } from '#member/wiring/root-password.ts';
 import { startMember } from '../../../overload/member.ts';
 import { config } from '../../adapters/config/run.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 test('a slower member does not change the password with which another has enabled authentication', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-password-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const dir = tempDir('quorate-password-');
   const { member, loop } = await startMember(512);
   const { auth, core } = member.server;
   const hasher = { hash: (password: string) => Promise.resolve(Buffer.from(password)) };

@@ -1,6 +1,5 @@
 /** A defragmentation replaces the database only with a copy that passes its verification. */
-import { mkdtempSync, readFileSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { copyCheck } from '#server/integrity/copy-check.ts';
@@ -8,16 +7,16 @@ import { openDatabase } from '#adapters/storage/database/open.ts';
 import { verifyFileInThread } from '#adapters/workers/verify-thread.ts';
 import { commit } from '../../../conformance/backend/support.ts';
 import { flipBit } from '../../../support/file-damage.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 test.each([false, true])(
   'defragmentation replaces the database only with a verified copy (copy damaged: %s)',
   async (isDamaged) => {
-    const dir = mkdtempSync(join(tmpdir(), 'copy-check-'));
+    const dir = tempDir('copy-check-');
     const path = join(dir, 'data.mdb');
     const database = openDatabase({ path });
     onTestFinished(() => {
       database.close();
-      rmSync(dir, { recursive: true });
     });
     await commit(database, (batch) => batch.put('meta', Buffer.from('key'), Buffer.from('precious')));
     const { ino } = statSync(path);

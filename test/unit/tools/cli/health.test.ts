@@ -1,17 +1,17 @@
-import { mkdtempSync, rmSync, writeFileSync, mkdirSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, writeFileSync, mkdirSync, symlinkSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { healthAt, healthOfProcess } from '#tools/cli/health.ts';
 import { runSubcommand } from '#tools/cli/run-subcommand.ts';
 import { CertificateFolder, type Issued } from '../../../support/certificates.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const PID = 7;
 const requested: string[] = [];
-let dir = '';
+const dir = tempDir('quorate-health-', afterAll);
 let server: Server;
 let url = '';
 let secure: Server;
@@ -39,7 +39,6 @@ function processWith(words: readonly string[], env: readonly string[] = []): str
 const PROGRAM = ['node', '--max-semi-space-size=8', '/usr/local/bin/etcd'];
 
 beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'quorate-health-'));
   server = createServer((request, response) => {
     requested.push(request.url ?? '');
     response.statusCode = request.url === '/sick' ? 503 : 200;
@@ -59,7 +58,6 @@ afterAll(() => {
   server.close();
   secure.close();
   certificates.remove();
-  rmSync(dir, { recursive: true });
 });
 
 describe('the health check of a URL', () => {

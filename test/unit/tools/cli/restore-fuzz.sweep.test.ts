@@ -1,6 +1,6 @@
 /** For a damaged file, `snapshot restore`, `status` and `hashkv` print a one-line error and leave nothing behind. */
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
@@ -14,19 +14,17 @@ import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
 import { PAGE_BYTES } from '#adapters/storage/bbolt/format.ts';
 import { MemoryFileSystem } from '../../../support/memory-file-system.ts';
 import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 import { sampleSize } from '../../../support/test-length.ts';
 
-let dir: string;
+const dir = tempDir('restore-fuzz-', afterAll);
 let file: string;
 let target: string;
 
 beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), 'restore-fuzz-'));
   file = join(dir, 'backup.db');
   target = join(dir, 'restored');
 });
-
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 function databaseBytes(): Uint8Array {
   const files = new MemoryFileSystem();

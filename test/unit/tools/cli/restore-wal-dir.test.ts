@@ -1,12 +1,12 @@
 /** `snapshot restore` with a separate --wal-dir. */
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
 import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const LOG = '0000000000000000-0000000000000000.wal';
 
@@ -15,7 +15,7 @@ let dataDir: string;
 let walDir: string;
 
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'restore-places-'));
+  dir = tempDir('restore-places-');
   dataDir = join(dir, 'data');
   walDir = join(dir, 'wal');
   const file = new NodeFileSystem().open(join(dir, 'db'), 'create');
@@ -28,8 +28,6 @@ beforeEach(() => {
   writer.finish();
   file.close();
 });
-
-afterEach(() => rmSync(dir, { recursive: true }));
 
 function restore(...flags: readonly string[]): Promise<CommandResult> {
   const directories = ['--data-dir', dataDir, '--wal-dir', walDir];

@@ -2,11 +2,10 @@
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
-import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { parse } from 'yaml';
 import { DAY_MS } from '#core/base/human-duration.ts';
 import { Authority, certificatesIn, newKey } from '#tools/cluster/authority.ts';
@@ -22,6 +21,7 @@ import { foldersDropIn, MEMBER_UNIT, memberDropIn } from '#tools/cluster/units.t
 import { freePorts } from '../../../support/free-port.ts';
 import { lacks, LINUX } from '../../../support/needs.ts';
 import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const example = (name: string): string =>
   readFileSync(join(import.meta.dirname, '../../../../deploy/systemd', name), 'utf8');
@@ -130,8 +130,7 @@ test.skipIf(lacks(LINUX))('a busy port and a voter that never connects are named
 
 describe.skipIf(lacks(LINUX))('a machine after init', () => {
   async function initialized(): Promise<{ dir: string; run: (...words: string[]) => Promise<CommandResult> }> {
-    const dir = mkdtempSync(join(tmpdir(), 'quorate-init-'));
-    onTestFinished(() => rmSync(dir, { recursive: true }));
+    const dir = tempDir('quorate-init-');
     const run = (...words: string[]): Promise<CommandResult> => runQuorate(...words, '--dir', dir);
     expect(
       await run('init', '--name', 'q1', '--address', '127.0.77.1', '--port', `${await freePorts(3)}`),

@@ -1,8 +1,7 @@
 /** Second runs of `join`, against a cluster that the test describes. No member runs. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join as joinPath } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { folderHost } from '#tools/cluster/folder-host.ts';
 import { joinRecordOf, planJoin, type Joiner } from '#tools/cluster/join-plan.ts';
 import { join } from '#tools/cluster/join.ts';
@@ -10,6 +9,7 @@ import type { JoinRecord } from '#tools/cluster/record.ts';
 import { newCa } from '#tools/cluster/settings.ts';
 import { Setup } from '#tools/cluster/setup.ts';
 import type { ClusterApi, ClusterView, MemberState, MemberView } from '#tools/cluster/view.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const SILENT = { say: () => {}, note: () => {}, warn: () => {} };
 
@@ -62,8 +62,7 @@ test('an adopted learner keeps its data once it has been started', () => {
 });
 
 test('join succeeds only if this member serves in the invited cluster', async () => {
-  const dir = mkdtempSync(joinPath(tmpdir(), 'quorate-join-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const dir = tempDir('quorate-join-');
   mkdirSync(joinPath(dir, 'data/member/wal'), { recursive: true });
   writeFileSync(joinPath(dir, 'data/member/wal/0.wal'), '');
   const settings = { ...(await newCa()), options: {}, environment: {} };

@@ -1,5 +1,4 @@
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parse } from 'yaml';
@@ -17,6 +16,7 @@ import { checkManifest, kubeadmLayout } from '#tools/cluster/kubeadm/settings.ts
 import { findMember } from '#tools/cluster/leave.ts';
 import { Refusal } from '#tools/cluster/steps.ts';
 import type { MemberView } from '#tools/cluster/view.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const PROXY = 'http://user:password@proxy:3128';
 const ETCD = { image: 'registry.example/etcd:3.6.14-0', version: '3.6.14' };
@@ -58,8 +58,7 @@ spec:
 `;
 
 function nodeWith(text: string): NodeFiles {
-  const root = mkdtempSync(join(tmpdir(), 'quorate-node-'));
-  onTestFinished(() => rmSync(root, { recursive: true }));
+  const root = tempDir('quorate-node-');
   const node = new NodeFiles(join(root, 'etc/kubernetes'));
   mkdirSync(join(node.dir, 'manifests'), { recursive: true });
   writeFileSync(node.manifestFile, text);

@@ -1,7 +1,7 @@
 /** `recover` on real directories and backups. No member runs. */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir, userInfo } from 'node:os';
+import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
@@ -24,6 +24,7 @@ import { Setup } from '#tools/cluster/setup.ts';
 import type { ClusterApi, ListedMember } from '#tools/cluster/view.ts';
 import { lacks, LINUX } from '../../../support/needs.ts';
 import { runQuorate } from '../../../support/run-subcommand.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 vi.mock('#tools/cluster/preflight.ts', () => ({
@@ -36,7 +37,7 @@ vi.mock('#tools/cluster/preflight.ts', () => ({
 
 const SILENT = { say: () => {}, note: () => {}, warn: () => {} };
 const PEER_URL = 'https://localhost:2380';
-const work = mkdtempSync(join(tmpdir(), 'quorate-recover-'));
+const work = tempDir('quorate-recover-', afterAll);
 const newPath = (): string => join(mkdtempSync(join(work, 'each-')), 'data');
 const offline = (dataDir: string) => ({ dataDir, walDir: '', workDir: newPath(), committedOnly: false });
 const listed = (name: string): ListedMember => ({
@@ -47,7 +48,6 @@ const listed = (name: string): ListedMember => ({
   isLearner: false,
 });
 afterEach(() => void vi.restoreAllMocks());
-afterAll(() => rmSync(work, { recursive: true }));
 
 /** A folder with a CA, and the command that recovers there. */
 async function folder() {

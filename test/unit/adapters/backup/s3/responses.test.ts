@@ -1,15 +1,15 @@
 /** The S3 store against a scripted server: responses that only look successful, archived objects, and a failing token service. */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
 import { s3StoreOpener } from '#adapters/backup/s3/store.ts';
 import { PART_BYTES } from '#adapters/backup/s3/upload.ts';
 import { call, chunksOf, namesOf, textOf } from '../../../../conformance/object-store/objects.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 interface Reply {
   readonly status?: number;
@@ -63,7 +63,7 @@ beforeEach(async () => {
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  folder = mkdtempSync(join(tmpdir(), 'quorate-s3-'));
+  folder = tempDir('quorate-s3-');
   for (const name of Object.keys(process.env)) if (/^AWS_|_proxy$/i.test(name)) vi.stubEnv(name, undefined);
   vi.stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
   vi.stubEnv('AWS_ENDPOINT_URL_STS', endpoint);
@@ -78,7 +78,6 @@ afterEach(async () => {
   await store.close();
   server.close();
   vi.unstubAllEnvs();
-  rmSync(folder, { recursive: true });
 });
 
 function writeKeys(id: string): void {

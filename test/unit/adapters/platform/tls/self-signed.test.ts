@@ -1,13 +1,12 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { ensureSelfSigned } from '#adapters/platform/tls/self-signed.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 import { named } from '../../../../support/tls-settings.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'quorate-self-signed-'));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = tempDir('quorate-self-signed-', afterAll);
 
 const NOW = new Date('2026-01-01T00:00:00Z');
 const DAY_MS = 24 * 3600 * 1000;

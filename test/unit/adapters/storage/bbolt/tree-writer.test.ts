@@ -1,6 +1,4 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { crc32c } from '#core/base/crc32c.ts';
@@ -11,6 +9,7 @@ import { PAGE_BRANCH, PAGE_BYTES } from '#adapters/storage/bbolt/format.ts';
 import { TreeWriter } from '#adapters/storage/bbolt/tree-writer.ts';
 import { ETCD, lacks } from '../../../../support/needs.ts';
 import { etcdToolPath } from '../../../../support/real-etcd.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 /** Long keys make branches of two children, so that few rows make a tall tree. */
 const KEY_BYTES = 1500;
@@ -60,34 +59,30 @@ test('every page is part of the tree, and no branch has a single child, whatever
 });
 
 test.each([1, 2, 3, 5, 8, 33, 500])('a database of %i rows can be read back, also by etcdutl', (rows) => {
-  const dir = mkdtempSync(join(tmpdir(), 'tree-writer-'));
-  try {
-    const path = join(dir, 'db');
-    const file = new NodeFileSystem().open(path, 'create');
-    const writer = new DatabaseWriter(file);
-    writer.beginBucket(BUCKET);
-    for (let at = 0; at < rows; at++) writer.add(keyOf(at), Buffer.from(`value ${at}`));
-    writer.endBucket();
-    writer.beginBucket('meta');
-    writer.endBucket();
-    writer.finish();
-    const reader = new DatabaseReader(file);
-    const found = [...reader.rows(reader.buckets().get(BUCKET) as Uint8Array)];
-    expect(found.map(({ value }) => Buffer.from(value).toString())).toEqual(
-      Array.from({ length: rows }, (_, at) => `value ${at}`),
-    );
-    expect(found.every(({ key }, at) => Buffer.from(key).equals(keyOf(at)))).toBe(true);
-    file.close();
-    if (lacks(ETCD)) return;
-    // Checks every page.
-    const status = spawnSync(etcdToolPath('etcdutl'), ['snapshot', 'status', path, '-w', 'json'], { encoding: 'utf8' });
-    expect([status.stderr, status.status]).toEqual(['', 0]);
-    // etcdutl hashes each bucket's name and rows.
-    const content = [Buffer.from(BUCKET), ...found.flatMap(({ key, value }) => [key, value]), Buffer.from('meta')];
-    expect(JSON.parse(status.stdout)).toMatchObject({ hash: crc32c(0, Buffer.concat(content)) });
-  } finally {
-    rmSync(dir, { recursive: true });
-  }
+  const dir = tempDir('tree-writer-');
+  const path = join(dir, 'db');
+  const file = new NodeFileSystem().open(path, 'create');
+  const writer = new DatabaseWriter(file);
+  writer.beginBucket(BUCKET);
+  for (let at = 0; at < rows; at++) writer.add(keyOf(at), Buffer.from(`value ${at}`));
+  writer.endBucket();
+  writer.beginBucket('meta');
+  writer.endBucket();
+  writer.finish();
+  const reader = new DatabaseReader(file);
+  const found = [...reader.rows(reader.buckets().get(BUCKET) as Uint8Array)];
+  expect(found.map(({ value }) => Buffer.from(value).toString())).toEqual(
+    Array.from({ length: rows }, (_, at) => `value ${at}`),
+  );
+  expect(found.every(({ key }, at) => Buffer.from(key).equals(keyOf(at)))).toBe(true);
+  file.close();
+  if (lacks(ETCD)) return;
+  // Checks every page.
+  const status = spawnSync(etcdToolPath('etcdutl'), ['snapshot', 'status', path, '-w', 'json'], { encoding: 'utf8' });
+  expect([status.stderr, status.status]).toEqual(['', 0]);
+  // etcdutl hashes each bucket's name and rows.
+  const content = [Buffer.from(BUCKET), ...found.flatMap(({ key, value }) => [key, value]), Buffer.from('meta')];
+  expect(JSON.parse(status.stdout)).toMatchObject({ hash: crc32c(0, Buffer.concat(content)) });
 });
 
 test.each([300, 1400, 2200, 4200, 5000, 10_000])(

@@ -1,6 +1,4 @@
 /** Rows of table `rev` are mostly appended and read in order. Any other order must work too. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
@@ -8,9 +6,10 @@ import { encodeRevision } from '#core/mvcc/revision.ts';
 import { WriteInstructions } from '#adapters/storage/lmdb/native/write-instructions.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { commit, withView } from '../../../../conformance/backend/support.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 test('revision rows written in any order are all stored, also across restarts', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
+  const dir = tempDir('quorate-revisions-');
   const path = join(dir, 'data.mdb');
   const random = new SeededRandom(7);
   const expected = new Map<number, number>();
@@ -42,11 +41,10 @@ test('revision rows written in any order are all stored, also across restarts', 
   const sorted = [...expected].sort(([a], [b]) => a - b);
   expect(found).toEqual(sorted.map(([revision, value]) => [encodeRevision(revision, 0), value]));
   backend.close();
-  rmSync(dir, { recursive: true });
 });
 
 test('every revision row is found, in any order of reads', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
+  const dir = tempDir('quorate-revisions-');
   const backend = openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
   const random = new SeededRandom(8);
   const rows = new Map<string, number>();
@@ -78,11 +76,10 @@ test('every revision row is found, in any order of reads', async () => {
     }
   });
   backend.close();
-  rmSync(dir, { recursive: true });
 });
 
 test('appended revisions take less than 1.2 times the size of their values', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
+  const dir = tempDir('quorate-revisions-');
   const backend = openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
   const [rows, valueBytes] = [20_000, 300];
   for (let revision = 1; revision <= rows; revision += 100) {
@@ -92,11 +89,10 @@ test('appended revisions take less than 1.2 times the size of their values', asy
   }
   expect(backend.sizeInUseBytes()).toBeLessThan(1.2 * rows * valueBytes);
   backend.close();
-  rmSync(dir, { recursive: true });
 });
 
 test('an append does not write the previous large value again', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
+  const dir = tempDir('quorate-revisions-');
   const backend = openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
   const puts = vi.spyOn(WriteInstructions.prototype, 'put');
   const [rows, valueBytes] = [10, 40_000];
@@ -108,5 +104,4 @@ test('an append does not write the previous large value again', async () => {
   expect(large.length).toBe(rows);
   withView(backend, (view) => expect(view.last('rev')?.key).toEqual(encodeRevision(rows, 0)));
   backend.close();
-  rmSync(dir, { recursive: true });
 });

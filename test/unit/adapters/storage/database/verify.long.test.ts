@@ -1,6 +1,5 @@
 /** A verification finds any change of a byte that matters, and outdated or misplaced pages, whose checksums are valid. */
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
@@ -13,8 +12,9 @@ import { commit } from '#adapters/storage/bbolt/fill-database.ts';
 import { verifyFile } from '#adapters/storage/database/verify.ts';
 import { openSmallDatabase } from '../../../../support/databases.ts';
 import { PAGE_BYTES, flipBit, lmdbPages, overwrite, zeroBlock, type Page } from '../../../../support/file-damage.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'verify-'));
+const dir = tempDir('verify-', afterAll);
 const [intact, copy] = [join(dir, 'intact.mdb'), join(dir, 'copy.mdb')];
 /** The file after each commit but the last. */
 const earlier: Buffer[] = [];
@@ -42,8 +42,6 @@ beforeAll(async () => {
   database.close();
   pages = lmdbPages(intact);
 });
-
-afterAll(() => rmSync(dir, { recursive: true }));
 
 function findingAfter(damage: (path: string) => void): unknown {
   copyFileSync(intact, copy);

@@ -1,18 +1,17 @@
 /** The system calls of a commit, and commits on a full disk. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { ability, lacks } from '../../../../support/needs.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 const CHILD = join(import.meta.dirname, 'commit-child.ts');
 
 let dir: string;
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'quorate-disk-'));
+  dir = tempDir('quorate-disk-');
 });
-afterEach(() => rmSync(dir, { recursive: true }));
 
 const STRACE = ability('strace, and permission to trace', 'strace', '-o', '/dev/null', 'true');
 

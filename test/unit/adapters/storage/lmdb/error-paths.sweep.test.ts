@@ -1,7 +1,6 @@
 /** Damage and failures that LMDB would obey, crash on, or report under another name. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { isDamage } from '#core/base/damage.ts';
@@ -14,11 +13,12 @@ import { LmdbError } from '#adapters/storage/lmdb/native/native.ts';
 import { auditPages } from '#adapters/storage/lmdb/page-audit.ts';
 import { commit, withView } from '../../../../conformance/backend/support.ts';
 import { PAGE_BYTES, flipBit, lmdbPages, overwrite, zeroBlock } from '../../../../support/file-damage.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 import { SWEEP_STRIDE } from '../../../../support/test-length.ts';
 
 const META_BYTES = 168;
 const LAST_PAGE_AT = 144;
-const dir = mkdtempSync(join(tmpdir(), 'quorate-error-paths-'));
+const dir = tempDir('quorate-error-paths-', afterAll);
 let path = join(dir, 'intact.mdb');
 let intact: Buffer;
 
@@ -40,7 +40,6 @@ beforeEach(() => {
   path = join(mkdtempSync(join(dir, 'case-')), 'data.mdb');
   writeFileSync(path, intact);
 });
-afterAll(() => rmSync(dir, { recursive: true }));
 
 function isRefused(): boolean {
   try {

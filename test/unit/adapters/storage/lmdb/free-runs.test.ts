@@ -1,17 +1,15 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { bytes, commit } from '../../../../conformance/backend/support.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 test('free pages count once no reader pins them, for values that fit, and until they are used or the file is replaced', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-free-runs-'));
+  const dir = tempDir('quorate-free-runs-');
   const backend = openLmdbBackend({ path: join(dir, 'data.mdb'), noSync: true });
   onTestFinished(() => {
     backend.close();
-    rmSync(dir, { recursive: true });
   });
   const value = new Uint8Array(400_000);
   const keys = Array.from({ length: 20 }, (_, at) => bytes(`k${at}`));

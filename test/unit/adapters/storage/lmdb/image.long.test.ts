@@ -1,17 +1,16 @@
 /** An image is the data file as of one commit, and is read while later commits run. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import type { BackendImage, BackendView } from '#core/mvcc/backend.ts';
 import { openLmdbBackend, type LmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { auditPages } from '#adapters/storage/lmdb/page-audit.ts';
 import { bytes, commit, withView } from '../../../../conformance/backend/support.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 let dir = '';
-beforeEach(() => void (dir = mkdtempSync(join(tmpdir(), 'quorate-image-'))));
-afterEach(() => rmSync(dir, { recursive: true }));
+beforeEach(() => void (dir = tempDir('quorate-image-')));
 
 function rowsOf(view: BackendView): [string, number][] {
   const rows: [string, number][] = [];

@@ -1,30 +1,20 @@
 /** How openLmdbBackend handles the files that it finds on disk. */
-import {
-  chmodSync,
-  mkdtempSync,
-  readFileSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readFileSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { WriteBatch } from '#core/mvcc/backend.ts';
 import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import type { LmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { auditPages } from '#adapters/storage/lmdb/page-audit.ts';
 import { commit, commitBatch, defragment, withView } from '../../../../conformance/backend/support.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 let dir: string;
 let path: string;
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'quorate-open-'));
+  dir = tempDir('quorate-open-');
   path = join(dir, 'data.mdb');
 });
-afterEach(() => rmSync(dir, { recursive: true }));
 
 async function fill(backend: LmdbBackend, rows: number, valueBytes: number): Promise<void> {
   await commit(backend, (batch) => {

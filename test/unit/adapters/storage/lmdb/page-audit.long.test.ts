@@ -1,21 +1,20 @@
 /** The write instructions pack any mix of sizes without gaps, and the page audit detects faults. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { auditPages } from '#adapters/storage/lmdb/page-audit.ts';
 import type { PageAudit } from '#adapters/storage/lmdb/page-audit.ts';
 import { commit, defragment, withView } from '../../../../conformance/backend/support.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 let dir: string;
 let path: string;
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'quorate-pages-'));
+  dir = tempDir('quorate-pages-');
   path = join(dir, 'data.mdb');
 });
-afterEach(() => rmSync(dir, { recursive: true }));
 
 test('one batch with keys and values of all sizes is stored correctly', async () => {
   const random = new SeededRandom(7);

@@ -1,7 +1,5 @@
 /** A thread's cached pages serve later views of the same commit, and of no other. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { type LmdbBackend, openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
@@ -9,6 +7,7 @@ import { ThreadPageCache } from '#adapters/storage/lmdb/reader/page-cache.ts';
 import { PageView } from '#adapters/storage/lmdb/reader/page-view.ts';
 import { PageFile } from '#adapters/storage/lmdb/reader/page-file.ts';
 import { commit, defragment } from '../../../../conformance/backend/support.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 const ROWS = 2000;
 const keyOf = (row: number): Buffer => Buffer.from(`key ${row}`);
@@ -17,14 +16,13 @@ let dir: string;
 let backend: LmdbBackend;
 let cache: ThreadPageCache;
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'quorate-page-cache-'));
+  dir = tempDir('quorate-page-cache-');
   backend = openLmdbBackend({ path: join(dir, 'data.mdb'), noSync: true });
   cache = new ThreadPageCache();
 });
 afterEach(() => {
   vi.restoreAllMocks();
   backend.close();
-  rmSync(dir, { recursive: true });
 });
 
 function fill(byte: number, into = backend): Promise<void> {

@@ -1,15 +1,15 @@
 /** quorate's data files are ordinary LMDB files: the public API of the lmdb package reads them. */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { TABLES, WriteBatch, type Table } from '#core/mvcc/backend.ts';
 import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { commitBatch } from '../../../../conformance/backend/support.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 /** Per table: each key in hexadecimal with the SHA-256 of its value, in key order. */
 type Contents = Record<string, [string, string][]>;
@@ -18,8 +18,7 @@ type Contents = Record<string, [string, string][]>;
 const ROW_COUNTS: Partial<Record<Table, number>> = { rev: 300, cur: 3000, meta: 1 };
 
 let dir = '';
-beforeEach(() => void (dir = mkdtempSync(join(tmpdir(), 'quorate-public-api-'))));
-afterEach(() => rmSync(dir, { recursive: true }));
+beforeEach(() => void (dir = tempDir('quorate-public-api-')));
 
 /** Rows in key order. Some values are empty, and some need overflow pages. */
 function sampleRows(): { batch: WriteBatch; expected: Contents } {

@@ -1,10 +1,10 @@
 /** A database that was built beside the live one replaces it. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { openLmdbBackend, type LmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { bytes, commit, withView } from '../../../../conformance/backend/support.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 function replace(backend: LmdbBackend, by: string): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -13,7 +13,7 @@ function replace(backend: LmdbBackend, by: string): Promise<void> {
 }
 
 test('after replaceBy(), open views keep reading the old file, and commits go to the new one', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-replace-'));
+  const dir = tempDir('quorate-replace-');
   const [path, built] = [join(dir, 'data.mdb'), join(dir, 'built.mdb')];
   const backend = openLmdbBackend({ path });
   await commit(backend, (batch) => batch.put('rev', bytes('a'), bytes('old')));
@@ -36,5 +36,4 @@ test('after replaceBy(), open views keep reading the old file, and commits go to
   const rows = withView(again, (view) => ['a', 'b'].map((key) => view.get('rev', bytes(key))));
   expect(rows).toEqual([bytes('new'), bytes('later')]);
   again.close();
-  rmSync(dir, { recursive: true });
 });

@@ -1,12 +1,12 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { prefetchTables } from '#adapters/storage/lmdb/table-prefetch.ts';
 import { bytes, commit } from '../../../../conformance/backend/support.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'quorate-prefetch-'));
+const dir = tempDir('quorate-prefetch-', afterAll);
 const path = join(dir, 'data.mdb');
 const [INDEX_BYTES, VALUES_BYTES] = [500 * 4000, 100 * 200_000];
 
@@ -18,7 +18,6 @@ beforeAll(async () => {
   });
   backend.close();
 });
-afterAll(() => rmSync(dir, { recursive: true }));
 
 test('reads the requested tables and values, and little else', async () => {
   const steps = [

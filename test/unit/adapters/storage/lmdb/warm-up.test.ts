@@ -1,19 +1,18 @@
-import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { PageFile } from '#adapters/storage/lmdb/reader/page-file.ts';
 import { warmUp, type WarmUpOptions } from '#adapters/storage/lmdb/warm-up.ts';
 import { bytes, commit } from '../../../../conformance/backend/support.ts';
+import { tempDir } from '../../../../support/temp-dir.ts';
 
 const MIB = 1024 ** 2;
-let dir: string;
+const dir = tempDir('quorate-warm-', afterAll);
 let cold: WarmUpOptions;
 
 /** 10 MiB of values, with 10 MiB of free pages in their middle. */
 beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'quorate-warm-'));
   const path = join(dir, 'data.mdb');
   const backend = openLmdbBackend({ path, noSync: true });
   await commit(backend, (batch) => {
@@ -29,7 +28,6 @@ beforeAll(async () => {
 });
 afterAll(() => {
   closeSync(cold.fd);
-  rmSync(dir, { recursive: true });
 });
 
 test('reads the used pages of a cold file, and skips the free ones', async () => {
