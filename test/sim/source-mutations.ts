@@ -167,8 +167,8 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   ),
   mutation('a restored log goes back to the entries before the snapshot', {
     file: 'src/adapters/storage/wal/log-assembler.ts',
-    before: 'if (this.#isRestored(mark) || !this.#isOnPath(mark)) this.#replaceBy(mark);',
-    after: 'if (!this.#isOnPath(mark)) this.#replaceBy(mark);',
+    before: 'if (this.#isRestored(mark) || !this.#matchesLog(mark)) this.#replaceLog(mark);',
+    after: 'if (!this.#matchesLog(mark)) this.#replaceLog(mark);',
   }),
   mutation('every initial member of a restored cluster is assumed to have the restored data', {
     file: 'src/core/raft/raft-log.ts',

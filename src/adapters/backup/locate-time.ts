@@ -25,6 +25,17 @@ export interface Undecided {
   readonly kind: 'ambiguous' | 'skipped';
 }
 
+/** The period without stamps that contains the wanted time. */
+interface Gap {
+  /** The position of the segment before the gap. */
+  readonly at: number;
+  readonly fromMs: number;
+  /** Infinity after the last segment. */
+  readonly toMs: number;
+  /** The wanted time. */
+  readonly timeMs: number;
+}
+
 /** undefined: the time is before the generation's first stamp. */
 export function locateTime(timeline: Timeline, timeMs: number): Located | Undecided | undefined {
   const { segments } = timeline;
@@ -44,29 +55,59 @@ export function locateTime(timeline: Timeline, timeMs: number): Located | Undeci
 }
 
 /** For a time that no segment covers: the cluster was idle or down then, unless a clock was wrong. */
-function locateBetween({ segments, elapsedMs }: Timeline, timeMs: number): Located | Undecided | undefined {
+function locateBetween(timeline: Timeline, timeMs: number): Located | Undecided | undefined {
+  const { segments } = timeline;
   const candidates = [...segments.keys()].filter((at) => precedesGap(segments, at, timeMs));
   const at = candidates.at(-1);
   if (at === undefined) {
     const startMs = (segments[0]?.fromMs ?? Infinity) - JUMP_TOLERANCE_MS;
     return segments.some(({ fromMs }) => fromMs < Math.max(startMs, timeMs)) ? { kind: 'skipped' } : undefined;
   }
-  const { toMs } = segments[at] as Segment;
-  if (candidates.length > 1 && timeMs - toMs > IDLE_MS_MAX) return { kind: 'ambiguous' };
+  const gap = { at, timeMs, fromMs: (segments[at] as Segment).toMs, toMs: segments[at + 1]?.fromMs ?? Infinity };
   const wrong = excursions(segments);
-  const nextMs = segments[at + 1]?.fromMs ?? Infinity;
-  const contradicts = (other: Segment, i: number): boolean => {
-    // A later clock says that the segment after the gap began earlier, perhaps before the time.
-    if (i > at + 1) return other.fromMs > timeMs && other.fromMs < nextMs - JUMP_TOLERANCE_MS;
-    if (i >= at || wrong.has(i) || other.toMs <= toMs + JUMP_TOLERANCE_MS) return false;
-    // On an earlier clock, the time precedes what the backup holds. The later clock counts only if the time is near it and far from the earlier one.
-    if (timeMs < other.fromMs) return other.fromMs - timeMs <= IDLE_MS_MAX || timeMs - toMs > IDLE_MS_MAX;
-    // On an earlier clock, the entries that followed it were committed around the time.
-    const followingMs = elapsedMs - (segments[i + 1] as Segment).elapsedBeforeMs;
-    return other.toMs < timeMs && (nextMs < Infinity || timeMs <= other.toMs + followingMs);
-  };
-  if (wrong.has(at) || wrong.has(at + 1) || segments.some(contradicts)) return { kind: 'ambiguous' };
-  return located(segments, at, timeMs);
+  const isAmbiguous =
+    (candidates.length > 1 && !mayBeIdleIn(gap)) ||
+    wrong.has(at) ||
+    wrong.has(at + 1) ||
+    laterClockContradicts(segments, gap) ||
+    segments.slice(0, at).some((_, earlier) => !wrong.has(earlier) && earlierClockContradicts(timeline, earlier, gap));
+  return isAmbiguous ? { kind: 'ambiguous' } : located(segments, at, timeMs);
+}
+
+/** Whether the writer may still have been running at the wanted time, without a stamp. */
+function mayBeIdleIn({ timeMs, fromMs }: Gap): boolean {
+  return timeMs - fromMs <= IDLE_MS_MAX;
+}
+
+/**
+ * Whether the clock was later set back into the gap, so that the gap may have ended before the wanted time.
+ *
+ * Example: the gap lasts from 10:00 to 14:00, and the wanted time is 11:00. At 15:00 the clock is set back to 11:30. By
+ * that clock, the gap ended at 10:30.
+ */
+function laterClockContradicts(segments: readonly Segment[], gap: Gap): boolean {
+  return segments.slice(gap.at + 2).some(({ fromMs }) => fromMs > gap.timeMs && fromMs < gap.toMs - JUMP_TOLERANCE_MS);
+}
+
+/**
+ * Whether the wanted time may refer to the clock of an earlier segment, which was ahead of the gap's clock.
+ *
+ * In the examples, the earlier segment lasts from 12:00 to 13:00. The clock is then set back to 06:00, and the gap begins
+ * at 07:00.
+ */
+function earlierClockContradicts({ segments, elapsedMs }: Timeline, at: number, gap: Gap): boolean {
+  const earlier = segments[at] as Segment;
+  const { timeMs } = gap;
+  const wasAhead = earlier.toMs > gap.fromMs + JUMP_TOLERANCE_MS;
+  if (!wasAhead) return false;
+  // A time before the earlier segment refers to the gap's clock only if it is near that clock's stamps, and far from the
+  // earlier ones. 08:00 does, but 09:30 and 11:00 do not.
+  if (timeMs < earlier.fromMs) return earlier.fromMs - timeMs <= IDLE_MS_MAX || !mayBeIdleIn(gap);
+  if (timeMs <= earlier.toMs) return false;
+  // By the earlier clock, the entries that followed were committed from 13:00 to 14:00. So 13:30 is among them, and 15:00
+  // is after them all. If the gap has an end, its length is unverified, and the later entries have no such bound.
+  const followingMs = elapsedMs - (segments[at + 1] as Segment).elapsedBeforeMs;
+  return gap.toMs < Infinity || timeMs <= earlier.toMs + followingMs;
 }
 
 /** Whether the time lies after this segment and before the next, with no jump between them. */

@@ -8,7 +8,6 @@ import { eachScrape, failure, note, ok, unknown, warning, type Finding, type Fin
 const SYNCS = 'etcd_disk_wal_fsync_duration_seconds';
 /** A bound of the histogram's buckets. */
 const SLOW_SYNC_SECONDS = 0.256;
-const SLOW = `took over ${1000 * SLOW_SYNC_SECONDS} ms`;
 /** A few slow syncs would dominate the p99 of a member that has just started. */
 const SLOW_SYNCS_MIN = 5;
 const RECENT_SLOW_SYNCS_MIN = 3;
@@ -24,11 +23,27 @@ const LOW_SPACE_SHARE = 0.2;
 export const CHECK_VOLUME = 'check its volume, its IOPS limit, and what else writes to it';
 const CHECK_CPU = 'a busy member notices the end of a sync late, so first see the check "latency"';
 
-interface Syncs {
+/** The names of the three windows in a finding. */
+const WATCHED = 'during the examination';
+const LAST_MINUTE = 'in the last minute';
+const SINCE_START = 'since its start';
+
+interface SyncCounts {
   readonly all: number;
   readonly slow: number;
+}
+
+interface Syncs extends SyncCounts {
   readonly sluggish: number;
   readonly seconds: number;
+}
+
+/** A member's syncs in three windows of time, the most recent first. */
+interface Windows {
+  readonly watched: Syncs;
+  /** Zero for an etcd member, which lacks the metric. */
+  readonly lastMinute: SyncCounts;
+  readonly sinceStart: Syncs;
 }
 
 function syncsIn(metrics: Metrics): Syncs | undefined {
@@ -54,12 +69,22 @@ function watchedSyncs({ metrics, watch }: Scrape): Syncs {
   };
 }
 
+function lastMinuteSyncs({ metrics }: Scrape): SyncCounts {
+  const count = (speed: string): number =>
+    total(metrics, 'quorate_disk_recent_syncs', (labels) => labels['speed'] === speed) ?? 0;
+  return { all: count('slow') + count('fast'), slow: count('slow') };
+}
+
 function areSlow({ all, slow, seconds }: Syncs): boolean {
   return slow > 0 && 2 * slow >= all && seconds >= SLOW_SECONDS_MIN;
 }
 
 function areSluggish({ all, sluggish, seconds }: Syncs): boolean {
   return sluggish >= Math.max(SLUGGISH_SYNCS_MIN, SLUGGISH_SHARE * all) && seconds >= SLOW_SECONDS_MIN;
+}
+
+function slowText({ all, slow }: SyncCounts, period: string): string {
+  return `${slow} of ${all} WAL syncs ${period} took over ${1000 * SLOW_SYNC_SECONDS} ms`;
 }
 
 function meanText({ all, seconds }: Syncs, period: string): string {
@@ -96,40 +121,68 @@ export function checkDisk(facts: ClusterFacts): Findings {
   return eachScrape(facts, (scrape, member) => [syncFinding(scrape, member), ...spaceFindings(scrape)]);
 }
 
-function syncFinding(scrape: Scrape, { ports }: MemberFacts): Finding {
+/** Reports the most serious evidence: the member's own verdict, else a warning, else what was measured. */
+function syncFinding(scrape: Scrape, member: MemberFacts): Finding {
   if (isStalled(scrape))
     return failure('its disk completes no writes', 'see "A disk is stalled" in docs/operations.md');
   if (metric(scrape, 'quorate_disk_slower_than_peers') > 0)
     return warning('syncs much slower than its peers', CHECK_VOLUME);
-  const ever = syncsIn(scrape.metrics);
-  if (ever === undefined) return unknown('exports no durations of WAL syncs', 'upgrade it');
-  const reason = whySlow(scrape.metrics)?.reason;
-  const lacksCpu = reason === 'main-thread' || reason === 'reads';
-  const next = lacksCpu ? CHECK_CPU : CHECK_VOLUME;
-  const watched = watchedSyncs(scrape);
-  const during = `${watched.slow} of ${watched.all} WAL syncs during the examination ${SLOW}`;
-  if (areSlow(watched)) return warning(during, next);
-  const recent = (speed: string): number =>
-    total(scrape.metrics, 'quorate_disk_recent_syncs', (labels) => labels['speed'] === speed) ?? 0;
-  const [slow, fast] = [recent('slow'), recent('fast')];
-  const lately = `${slow} of ${slow + fast} WAL syncs in the last minute ${SLOW}`;
-  if (slow >= Math.max(RECENT_SLOW_SYNCS_MIN, fast)) return warning(lately, next);
-  if (ever.slow >= Math.max(SLOW_SYNCS_MIN, ever.all / 100))
-    return warning(`${ever.slow} of ${ever.all} WAL syncs since its start ${SLOW}`, next);
+  const sinceStart = syncsIn(scrape.metrics);
+  if (sinceStart === undefined) return unknown('exports no durations of WAL syncs', 'upgrade it');
+  const windows = { watched: watchedSyncs(scrape), lastMinute: lastMinuteSyncs(scrape), sinceStart };
+  return (
+    slowWarning(scrape, windows) ??
+    stuckWarning(scrape, member) ??
+    watchedFinding(scrape, windows.watched) ??
+    idleFinding(scrape, windows)
+  );
+}
+
+/** Warns of many slow syncs, in the most recent window that has them. */
+function slowWarning(scrape: Scrape, { watched, lastMinute, sinceStart }: Windows): Finding | undefined {
+  const next = nextStep(scrape, CHECK_VOLUME);
+  if (areSlow(watched)) return warning(slowText(watched, WATCHED), next);
+  if (lastMinute.slow >= Math.max(RECENT_SLOW_SYNCS_MIN, lastMinute.all / 2))
+    return warning(slowText(lastMinute, LAST_MINUTE), next);
+  if (sinceStart.slow >= Math.max(SLOW_SYNCS_MIN, sinceStart.all / 100))
+    return warning(slowText(sinceStart, SINCE_START), next);
+  return undefined;
+}
+
+function stuckWarning(scrape: Scrape, { ports }: MemberFacts): Finding | undefined {
   // Without a quorum, writes wait for another reason.
-  if (isStuck(scrape) && ports.some(({ readError }) => readError === undefined))
-    return warning('writes are waiting, but no WAL sync completed during the examination', CHECK_VOLUME);
+  const hasQuorum = ports.some(({ readError }) => readError === undefined);
+  if (!hasQuorum || !isStuck(scrape)) return undefined;
+  return warning(`writes are waiting, but no WAL sync completed ${WATCHED}`, CHECK_VOLUME);
+}
+
+/** Judges the syncs during the examination. Returns undefined if there were none. */
+function watchedFinding(scrape: Scrape, watched: Syncs): Finding | undefined {
   if (areSluggish(watched)) {
-    const evidence = meanText(watched, 'during the examination');
-    if (lacksCpu) return note(evidence, next);
+    const evidence = meanText(watched, WATCHED);
+    if (lacksCpu(scrape)) return note(evidence, CHECK_CPU);
     return warning(`${evidence}, and should take under 10 ms`, CHECK_VOLUME);
   }
-  if (watched.slow > 0) return note(during, lacksCpu ? next : 'run doctor again');
-  if (watched.all > 0) return meanFinding(watched, 'during the examination', next);
-  if (slow > 0) return note(lately, lacksCpu ? next : 'run doctor again while clients write');
-  return fast > 0 && !isDiskUndecided(scrape)
-    ? meanFinding(ever, 'since its start', next)
-    : note('no WAL sync was observed', 'run doctor again while clients write');
+  if (watched.slow > 0) return note(slowText(watched, WATCHED), nextStep(scrape, 'run doctor again'));
+  return watched.all > 0 ? meanFinding(watched, WATCHED, nextStep(scrape, CHECK_VOLUME)) : undefined;
+}
+
+/** Without a sync during the examination, the mean since the start counts only if the last minute confirms it. */
+function idleFinding(scrape: Scrape, { lastMinute, sinceStart }: Windows): Finding {
+  const repeat = 'run doctor again while clients write';
+  if (lastMinute.slow > 0) return note(slowText(lastMinute, LAST_MINUTE), nextStep(scrape, repeat));
+  if (lastMinute.all === 0 || isDiskUndecided(scrape)) return note('no WAL sync was observed', repeat);
+  return meanFinding(sinceStart, SINCE_START, nextStep(scrape, CHECK_VOLUME));
+}
+
+function lacksCpu({ metrics }: Scrape): boolean {
+  const reason = whySlow(metrics)?.reason;
+  return reason === 'main-thread' || reason === 'reads';
+}
+
+/** A lack of CPU time looks like a slow disk, so the operator must rule it out first. */
+function nextStep(scrape: Scrape, otherwise: string): string {
+  return lacksCpu(scrape) ? CHECK_CPU : otherwise;
 }
 
 function spaceFindings(scrape: Scrape): Finding[] {

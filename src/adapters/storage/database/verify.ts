@@ -11,19 +11,22 @@ import type { Finding } from '#core/ports/verifier.ts';
 import { DatabaseError } from '../bbolt/database-error.ts';
 import { VersionRow } from '../bbolt/version-row.ts';
 import { readCheckedCommit } from '../lmdb/meta-pages.ts';
-import { auditCommit, auditInOrder } from '../lmdb/page-audit.ts';
+import { auditCommit, auditInOrder, type PageAudit } from '../lmdb/page-audit.ts';
 import { PageView } from '../lmdb/reader/page-view.ts';
 import { pagesOfFile, type StoredPages } from '../lmdb/shared-pages.ts';
 import { BlockView } from './block-view.ts';
 import { DatabaseView } from './database-view.ts';
 import { readJournal, readSums } from './journal.ts';
 
-/** Verifies a data file that is not open. */
+/** Checks the tables and audits the pages of one commit. A finding in the tables takes precedence. */
+type Passes = (file: PageView, pages: StoredPages) => Work<Finding | undefined>;
+
+/** Verifies a data file that is not open, for a caller that waits for the result. */
 export function* verifyFile(path: string): Work<Finding | undefined> {
   let fd: number | undefined;
   try {
     fd = openSync(path, 'r');
-    return yield* verifyPages(pagesOfFile(fd, readCheckedCommit(fd)), true);
+    return yield* verifyCommit(pagesOfFile(fd, readCheckedCommit(fd)), interleavedPasses);
   } catch (error) {
     return findingOf(error, false);
   } finally {
@@ -31,8 +34,12 @@ export function* verifyFile(path: string): Work<Finding | undefined> {
   }
 }
 
-/** Verifies a commit whose pages cannot change meanwhile. */
-export function* verifyPages(pages: StoredPages, isAwaited = false): Work<Finding | undefined> {
+/** Verifies a commit of an open database in the background. Its pages must not change meanwhile. */
+export function verifyPages(pages: StoredPages): Work<Finding | undefined> {
+  return verifyCommit(pages, consecutivePasses);
+}
+
+function* verifyCommit(pages: StoredPages, passes: Passes): Work<Finding | undefined> {
   let file: PageView;
   try {
     file = new PageView(pages);
@@ -41,16 +48,28 @@ export function* verifyPages(pages: StoredPages, isAwaited = false): Work<Findin
     return findingOf(new DamagedDataError(undefined, `its list of tables is invalid: ${messageOf(error)}`), false);
   }
   try {
-    const [tables, audited] = [verifyTables(file), (isAwaited ? auditInOrder : auditCommit)(pages.fd, pages)];
-    const [finding, restOfAudit] = isAwaited ? yield* alongside(tables, audited) : [yield* tables, audited];
-    if (finding !== undefined) return finding;
-    const [fault] = (yield* restOfAudit).faults;
-    return fault === undefined ? undefined : findingOf(new DamagedDataError(undefined, fault), true);
+    return yield* passes(file, pages);
   } catch (error) {
     return findingOf(error, true);
   } finally {
     file.close();
   }
+}
+
+/** Reads the fewest bytes: the audit follows the tables' check, and skips the values. */
+function* consecutivePasses(file: PageView, pages: StoredPages): Work<Finding | undefined> {
+  const audit = auditCommit(pages.fd, pages);
+  return (yield* verifyTables(file)) ?? auditFinding(yield* audit);
+}
+
+/** Takes the least time: the audit reads sequentially, and beside the tables' check. */
+function* interleavedPasses(file: PageView, pages: StoredPages): Work<Finding | undefined> {
+  const [finding, restOfAudit] = yield* alongside(verifyTables(file), auditInOrder(pages.fd, pages));
+  return finding ?? auditFinding(yield* restOfAudit);
+}
+
+function auditFinding({ faults: [fault] }: PageAudit): Finding | undefined {
+  return fault === undefined ? undefined : findingOf(new DamagedDataError(undefined, fault), true);
 }
 
 /**

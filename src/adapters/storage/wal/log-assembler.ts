@@ -1,15 +1,18 @@
+/**
+ * Rebuilds the log from its records, in the order in which they were written:
+ * - An entry replaces the entry with the same index and all later ones.
+ * - A snapshot mark takes effect once the commit index reaches it. Until then, the member may have crashed between
+ *   writing the mark and installing the snapshot.
+ * - A mark that matches no entry of the log (a snapshot sent by the leader) replaces the log.
+ * - So does the mark of a restored snapshot. It follows the bootstrap entries, which do not contain its data.
+ *
+ * Every record is checked, but only the entries after the start stay in memory. The records may be damaged, so a method
+ * that takes one returns what is wrong with it, or undefined.
+ */
 import { EntryType, type Entry, type HardState } from '#core/gen/raftpb.ts';
 import type { Snapshot as SnapshotMark } from '#core/gen/walpb.ts';
 import { BOOTSTRAP_TERM } from '#server/raft/bootstrap.ts';
-
-/** Where the kept entries begin. */
-export interface LogStart {
-  readonly index: number;
-  /** Undefined if no record read so far contains it. */
-  readonly term: number | undefined;
-  /** The log begins with a restored snapshot, whose data did not come out of the entries before it. */
-  readonly isRestored?: boolean;
-}
+import { KeptEntries, type LogStart } from './kept-entries.ts';
 
 /** Bounds the memory for entries that the caller may not need. */
 export interface KeptWindow {
@@ -20,153 +23,132 @@ export interface KeptWindow {
 }
 
 /**
- * Rebuilds the log from its records, in the order in which they were written:
- * - An entry replaces the entry with the same index and all later ones.
- * - A snapshot mark takes effect once the commit index reaches it. Until then, the member may have crashed between
- *   writing the mark and installing the snapshot.
- * - A mark that matches no entry of the log (a snapshot sent by the leader) replaces the log.
- * - So does the mark of a restored snapshot. It follows the bootstrap entries, which do not contain its data.
- *
- * Only entries after the start are kept. The start is either given or advances with each mark that takes effect.
+ * Where the kept entries start. In each case, a mark that replaces the log or a full KeptWindow moves the start forward.
+ * - `requested`: at the caller's index.
+ * - `newest-mark`: at the newest mark that has taken effect.
+ * - `first-file`: where the first file begins, until a mark takes effect. A later record may still replace entries before
+ *   that, which moves the start back.
  */
+type StartRule = 'requested' | 'newest-mark' | 'first-file';
+
 export class LogAssembler {
+  /** The marks that have taken effect. */
   readonly marks: SnapshotMark[] = [];
   hardState: HardState = { term: 0, vote: 0n, commit: 0 };
-  entries: Entry[] = [];
+  /** The index of the log's last entry, kept or not, or of the snapshot that replaced it. */
+  lastIndex: number;
   /** The records hold every entry after this index, kept or not. */
   continuesFrom: number;
 
-  /** Whether the start advances with each mark that takes effect. */
-  readonly #startMoves: boolean;
-  /**
-   * Until a mark takes effect, the start is merely where the first file begins. Later records may still replace entries
-   * before it.
-   */
-  #startProvisional: boolean;
-  #start: LogStart;
-  /** Index of the log's last entry, kept or not, or of the snapshot that replaced it. */
-  #last: number;
+  readonly #kept: KeptEntries;
+  readonly #window: KeptWindow;
+  #startRule: StartRule;
   /** Marks that the commit index has not reached, in the order in which they were read. */
-  #pending: SnapshotMark[] = [];
-  readonly #window: KeptWindow | undefined;
-  /** Approximate size of the entries' data. */
-  #bytes = 0;
+  #pendingMarks: SnapshotMark[] = [];
 
   /**
    * `from` is the start; if undefined, the newest effective mark is. `firstIndex` comes from the name of the first file
    * that is read. The earlier files end at `firstIndex - 1` and are not read.
    */
-  constructor(from: number | undefined, firstIndex: number, window?: KeptWindow) {
+  constructor(from: number | undefined, firstIndex: number, window: KeptWindow) {
     this.#window = window;
-    this.#startMoves = from === undefined;
-    this.#startProvisional = from === undefined;
-    this.#last = Math.max(firstIndex - 1, 0);
-    this.continuesFrom = this.#last;
-    const index = from ?? this.#last;
-    this.#start = { index, term: index === 0 ? 0 : undefined };
+    this.#startRule = from === undefined ? 'first-file' : 'requested';
+    this.lastIndex = Math.max(firstIndex - 1, 0);
+    this.continuesFrom = this.lastIndex;
+    const index = from ?? this.lastIndex;
+    this.#kept = new KeptEntries({ index, term: index === 0 ? 0 : undefined });
   }
 
   get start(): LogStart {
-    return this.#start;
+    return this.#kept.start;
   }
 
-  /** Whether a restart can begin at the start, that is, whether it was given or is a mark. */
+  get entries(): Entry[] {
+    return this.#kept.entries;
+  }
+
+  /** Whether a restart can begin at the start, that is, whether it was requested or is a mark. */
   get hasStart(): boolean {
-    return !this.#startProvisional;
+    return this.#startRule !== 'first-file';
   }
 
-  get lastIndex(): number {
-    return this.#last;
-  }
-
-  /**
-   * Whether addEntry would keep an entry with this index. The records after a damage may begin beyond the start. Such
-   * entries are of no use: either a later record replaces them all, or the log has a gap.
-   */
+  /** Whether an entry with this index goes to addEntry(). Otherwise it goes to skipEntry(). */
   keeps(index: number): boolean {
-    const start = this.#start.index;
-    return this.#startProvisional || (index > start && Math.min(this.continuesFrom, index - 1) <= start);
+    if (this.#startRule === 'first-file') return true;
+    // The records after a damage may begin beyond the start. Such entries are of no use: either a later record replaces
+    // them all, or the log has a gap.
+    const reachesStart = Math.min(this.continuesFrom, index - 1) <= this.start.index;
+    return index > this.start.index && reachesStart;
   }
 
-  /** Takes an entry that keeps() refused; its data is not needed. Returns what is wrong, if anything. */
+  addEntry(entry: Entry): string | undefined {
+    const problem = this.#moveEndTo(entry);
+    if (problem !== undefined) return problem;
+    if (this.#kept.endsBefore(entry.index)) return `entry ${entry.index} follows entry ${this.#kept.lastIndex}`;
+    this.#kept.put(entry);
+    this.#kept.shrink(this.#window.bytesMax, this.#window.through ?? this.hardState.commit);
+    return undefined;
+  }
+
+  /** The entry's data is not needed, but it still replaces the kept entries, and may supply the start's term. */
   skipEntry(entry: Entry): string | undefined {
-    const problem = this.#follow(entry);
+    const problem = this.#moveEndTo(entry);
     if (problem !== undefined) return problem;
     const { index, term } = entry;
-    if (index === this.#start.index) this.#start = { index, term };
-    this.#keepFrom(this.entries.length);
+    this.#kept.reset(index === this.start.index ? { index, term } : this.start);
     return undefined;
   }
 
-  /** Returns what is wrong, if anything. */
-  addEntry(entry: Entry): string | undefined {
-    const problem = this.#follow(entry);
-    if (problem !== undefined) return problem;
-    if (entry.index <= this.#start.index) this.#start = { index: entry.index - 1, term: undefined };
-    const at = entry.index - this.#start.index - 1;
-    if (at > this.entries.length) {
-      return `entry ${entry.index} follows entry ${this.#start.index + this.entries.length}`;
-    }
-    if (at < this.entries.length) for (const { data } of this.entries.splice(at)) this.#bytes -= data.length;
-    this.entries.push(entry);
-    this.#bytes += entry.data.length;
-    this.#trim();
-    return undefined;
-  }
-
-  /** Returns what is wrong, if anything. */
   setState(state: HardState): string | undefined {
     const { term, commit } = this.hardState;
     if (state.term < term || state.commit < commit) {
       return `hard state with term ${state.term}, commit index ${state.commit} after term ${term}, commit index ${commit}`;
     }
     this.hardState = state;
-    const reached = this.#pending.filter((mark) => mark.index <= state.commit);
+    const reached = this.#pendingMarks.filter((mark) => mark.index <= state.commit);
     if (reached.length === 0) return undefined;
-    this.#pending = this.#pending.filter((mark) => mark.index > state.commit);
-    for (const mark of reached) this.#accept(mark);
+    this.#pendingMarks = this.#pendingMarks.filter((mark) => mark.index > state.commit);
+    for (const mark of reached) this.#applyMark(mark);
     return undefined;
   }
 
   addMark(mark: SnapshotMark): void {
-    if (mark.index <= this.hardState.commit) this.#accept(mark);
-    else this.#pending.push(mark);
+    if (mark.index <= this.hardState.commit) this.#applyMark(mark);
+    else this.#pendingMarks.push(mark);
   }
 
-  /**
-   * Moves the log's end to the entry. The checksum does not cover a record's type, so a damaged hard state or mark can
-   * be decoded as an entry. Its impossible field values reveal that.
-   */
-  #follow({ type, term, index }: Entry): string | undefined {
+  /** Makes the entry the last one of the log, unless it cannot follow the records before it. */
+  #moveEndTo({ type, term, index }: Entry): string | undefined {
+    // The checksum does not cover a record's type, so a damaged hard state or mark can be decoded as an entry.
     if (index === 0 || type > EntryType.EntryConfChangeV2 || !Number.isSafeInteger(term)) {
       return `no entry has index ${index}, term ${term} and type ${type}`;
     }
     if (index <= this.hardState.commit) return `entry ${index} comes after commit index ${this.hardState.commit}`;
-    // An entry that follows a mark, but not the entry that the log has there, shows that the mark has replaced the log.
-    const replacing = this.#pending.findLast((mark) => mark.index === index - 1);
-    if (replacing !== undefined && !this.#isOnPath(replacing)) {
-      this.#pending = this.#pending.filter((mark) => mark !== replacing);
-      this.#accept(replacing);
-    }
-    if (index > this.#last + 1) return `entry ${index} follows entry ${this.#last}`;
-    this.#last = index;
+    this.#applyReplacingMark(index - 1);
+    if (index > this.lastIndex + 1) return `entry ${index} follows entry ${this.lastIndex}`;
+    this.lastIndex = index;
     this.continuesFrom = Math.min(this.continuesFrom, index - 1);
     return undefined;
   }
 
-  #accept(mark: SnapshotMark): void {
-    this.marks.push(mark);
-    if (this.#isRestored(mark) || !this.#isOnPath(mark)) this.#replaceBy(mark);
-    else if (this.#startMoves) this.#dropThrough(mark);
+  /** An entry follows `index`. If a pending mark there does not match the log, the entry proves that it has replaced it. */
+  #applyReplacingMark(index: number): void {
+    const mark = this.#pendingMarks.findLast((pending) => pending.index === index);
+    if (mark === undefined || this.#matchesLog(mark)) return;
+    this.#pendingMarks = this.#pendingMarks.filter((pending) => pending !== mark);
+    this.#applyMark(mark);
   }
 
-  /**
-   * Whether the mark matches the log. Entries before the start are not kept; they are committed, so they are assumed to
-   * match.
-   */
-  #isOnPath(mark: SnapshotMark): boolean {
-    if (mark.index > this.#last) return false;
-    const term = this.#termAt(mark.index);
+  #applyMark(mark: SnapshotMark): void {
+    this.marks.push(mark);
+    if (this.#isRestored(mark) || !this.#matchesLog(mark)) this.#replaceLog(mark);
+    else if (this.#startRule !== 'requested') this.#advanceStart(mark);
+  }
+
+  /** Entries before the start are not kept. They are committed, so they are assumed to match. */
+  #matchesLog(mark: SnapshotMark): boolean {
+    if (mark.index > this.lastIndex) return false;
+    const term = this.#kept.termAt(mark.index);
     return term === undefined || term === mark.term;
   }
 
@@ -176,56 +158,22 @@ export class LogAssembler {
    */
   #isRestored({ index }: SnapshotMark): boolean {
     const { term, vote, commit } = this.hardState;
-    return term === BOOTSTRAP_TERM && vote !== 0n && index > 0 && index === commit && index === this.#last;
+    return term === BOOTSTRAP_TERM && vote !== 0n && index > 0 && index === commit && index === this.lastIndex;
   }
 
-  #replaceBy(mark: SnapshotMark): void {
+  #replaceLog(mark: SnapshotMark): void {
     const isRestored = this.#isRestored(mark);
-    this.#last = mark.index;
+    this.lastIndex = mark.index;
     this.continuesFrom = mark.index;
-    if (mark.index < this.#start.index) return;
-    this.#keepFrom(this.entries.length);
-    this.#start = { index: mark.index, term: mark.term, ...(isRestored && { isRestored }) };
-    this.#startProvisional = false;
+    if (mark.index < this.start.index) return;
+    this.#kept.reset({ index: mark.index, term: mark.term, ...(isRestored && { isRestored }) });
+    if (this.#startRule === 'first-file') this.#startRule = 'newest-mark';
   }
 
-  #dropThrough(mark: SnapshotMark): void {
-    const count = mark.index - this.#start.index;
-    if (count < 0) {
-      // The window has already dropped the mark's entry.
-      if (mark.index >= this.continuesFrom) this.#startProvisional = false;
-      return;
-    }
-    this.#keepFrom(count);
-    this.#start = { index: mark.index, term: mark.term };
-    this.#startProvisional = false;
-  }
-
-  #trim(): void {
-    if (this.#window === undefined || this.#bytes <= this.#window.bytesMax) return;
-    const { through = this.hardState.commit, bytesMax } = this.#window;
-    let bytes = this.#bytes;
-    let count = 0;
-    let last: Entry | undefined;
-    for (const entry of this.entries) {
-      if (bytes <= bytesMax || entry.index > through) break;
-      bytes -= entry.data.length;
-      count++;
-      last = entry;
-    }
-    if (last === undefined) return;
-    this.#keepFrom(count);
-    this.#start = { index: last.index, term: last.term };
-  }
-
-  /** Drops the first `count` entries. */
-  #keepFrom(count: number): void {
-    if (count === 0) return;
-    for (const { data } of this.entries.splice(0, count)) this.#bytes -= data.length;
-  }
-
-  #termAt(index: number): number | undefined {
-    const start = this.#start;
-    return index === start.index ? start.term : this.entries[index - start.index - 1]?.term;
+  #advanceStart(mark: SnapshotMark): void {
+    const isAhead = mark.index >= this.start.index;
+    if (isAhead) this.#kept.dropThrough(mark);
+    // A mark behind the start counts too if the records continue from it: only the window has dropped its entry.
+    if (isAhead || mark.index >= this.continuesFrom) this.#startRule = 'newest-mark';
   }
 }
