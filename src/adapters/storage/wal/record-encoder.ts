@@ -1,4 +1,5 @@
 import type { EntryInit } from '#core/gen/raftpb.ts';
+import { assert } from '#core/base/assert.ts';
 import { crc32cOfView } from '#core/base/crc32c.ts';
 import { poison, uninitialized } from '../../buffers/scratch.ts';
 import { NATIVE_BYTES_MIN, crc32cRange } from '../checksums.ts';
@@ -170,6 +171,12 @@ export class RecordEncoder {
     this.#buf = grown;
     this.#view = viewOf(grown);
   }
+}
+
+/** Call before encoding: recovery would reject a gap, and would drop the entries that a repeated index replaces. */
+export function assertConsecutive(entries: readonly EntryInit[], firstIndex: number): void {
+  const at = entries.findIndex(({ index }, i) => index !== firstIndex + i);
+  assert(at === -1, 'entries are not consecutive', { firstIndex, at });
 }
 
 const NO_DATA = new Uint8Array(0);

@@ -5,13 +5,14 @@
  * its rename atomically replaces all others.
  */
 import { join } from 'node:path';
+import { assert } from '#core/base/assert.ts';
 import { encodeHardState, type Entry, type HardState } from '#core/gen/raftpb.ts';
 import { encodeSnapshot } from '#core/gen/walpb.ts';
 import type { FileSystem } from '#core/ports/file-system.ts';
 import type { SnapshotMarkInit } from '#server/raft/durable-log.ts';
 import { writeFileAtomic } from '../atomic-files.ts';
 import { RecordType, isTemporaryWalFile, segmentName } from './format.ts';
-import { RecordEncoder } from './record-encoder.ts';
+import { assertConsecutive, RecordEncoder } from './record-encoder.ts';
 import { presentSegments } from './recovery.ts';
 import type { LogLock } from './wal-options.ts';
 
@@ -33,6 +34,7 @@ export interface NewLog {
 
 /** Durable on return. The old segments are deleted, or renamed with `keptSuffix` if there is one. */
 export function replaceWal({ files, walDir, lock }: LockedWal, log: NewLog, keptSuffix?: string): void {
+  checkLog(log);
   const old = presentSegments(files, walDir);
   // etcd would reuse a prepared segment without erasing it.
   for (const name of files.list(walDir)) if (isTemporaryWalFile(name)) files.remove(join(walDir, name));
@@ -46,6 +48,13 @@ export function replaceWal({ files, walDir, lock }: LockedWal, log: NewLog, kept
     else files.rename(join(walDir, name), join(walDir, `${name}${keptSuffix}`));
     files.syncDir(walDir);
   }
+}
+
+/** A log that recovery would reject must not replace the old one. */
+function checkLog({ start, entries, hardState: { commit } }: NewLog): void {
+  assertConsecutive(entries, start.index + 1);
+  const numbers = { commit, start: start.index, last: start.index + entries.length };
+  assert(commit >= start.index && commit <= numbers.last, 'commit index outside the new log', numbers);
 }
 
 function encodeSegment({ crc, metadataBytes, start, hardState, entries }: NewLog): Uint8Array {

@@ -108,6 +108,7 @@ export class SegmentFile {
     const from = Math.max(this.#zeroedTo, Math.ceil(this.#offset / PAGE_BYTES) * PAGE_BYTES);
     const to = Math.min(from + ZERO_STEP_BYTES, this.limitBytes);
     if (from >= to || to > this.#offset + ZERO_AHEAD_BYTES) return;
+    assert(from >= this.#offset, 'zero fill over WAL records', { from, offset: this.#offset });
     this.#fillFrom = from;
     this.#file.writeDurableAsync(ZEROS.subarray(0, to - from), from, (error) => this.#filled(to, error));
   }
@@ -125,6 +126,8 @@ export class SegmentFile {
   }
 
   #write(bytes: Uint8Array, done: IoDone): void {
+    const end = this.#offset + bytes.length;
+    assert(end <= (this.#fillFrom ?? end), 'WAL write overlaps a zero fill', { end, fillFrom: this.#fillFrom });
     const ended: IoDone = (error) => {
       this.#writing = false;
       if (error === undefined) {

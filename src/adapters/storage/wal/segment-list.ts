@@ -4,6 +4,7 @@
  * Segments end early on a tight volume, so retention is counted in bytes: a limit of N files keeps as much of the log
  * as N full segments would. The newest file is never deleted, nor one that a restart from the newest mark needs.
  */
+import { assert } from '#core/base/assert.ts';
 import { codeOf } from '#core/base/thrown.ts';
 import type { Backlog, LogUsage } from '#server/raft/durable-log.ts';
 import { SEGMENT_BYTES, type SegmentName } from './format.ts';
@@ -71,6 +72,7 @@ export class SegmentList {
 
   /** `previousBytes`: the size at which the file before it has ended. */
   add(name: SegmentName, previousBytes: number): void {
+    assert(name.seq === this.lastSeq + 1, 'gap between WAL files', { seq: name.seq, lastSeq: this.lastSeq });
     this.#names.push(name);
     this.#sizes.push(previousBytes);
   }
@@ -137,6 +139,9 @@ export class SegmentList {
       return;
     const { fs, dir, logger } = this.#options;
     const [oldest, next] = this.#names as [SegmentName, SegmentName];
+    const restartIndex = Math.min(deletion.index, this.markIndex ?? -1);
+    const isSuperseded = this.#names.some(({ index }, at) => at > 0 && index <= restartIndex);
+    assert(isSuperseded, 'a restart needs the WAL file to be deleted', { name: oldest.name, restartIndex });
     const path = `${dir}/${oldest.name}`;
     this.#isDeleting = true;
     fs.removeAsync(path, (error) => {

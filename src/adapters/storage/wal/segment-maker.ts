@@ -1,3 +1,4 @@
+import { assert } from '#core/base/assert.ts';
 import { asError } from '#core/base/thrown.ts';
 import type { IoDone } from '#core/ports/file-system.ts';
 import { TEMP_SUFFIX, type SegmentName } from './format.ts';
@@ -40,21 +41,23 @@ export class SegmentMaker {
     const prepared = this.#prepared;
     this.#prepared = undefined;
     if (prepared !== undefined) this.#install(prepared, segment, head, done);
-    else if (this.#isCreating) this.#afterCreate = again;
+    else if (this.#isCreating) this.#waitForCreate(again);
     else this.#create(segment.seq, (error) => (error === undefined ? again() : done(error)));
   }
 
   /** Removes the prepared file, if there is an unused one. */
   close(done: () => void): void {
-    if (this.#isCreating) {
-      this.#afterCreate = () => this.close(done);
-      return;
-    }
+    if (this.#isCreating) return this.#waitForCreate(() => this.close(done));
     const prepared = this.#prepared;
     if (prepared === undefined) return done();
     this.#prepared = undefined;
     // If the removal fails, the next start removes the file.
     prepared.file.close(() => this.#options.fs.removeAsync(prepared.path, () => done()));
+  }
+
+  #waitForCreate(next: () => void): void {
+    assert(this.#afterCreate === undefined, 'two calls wait for a new WAL file', { dir: this.#options.dir });
+    this.#afterCreate = next;
   }
 
   #install({ file, path }: Prepared, segment: SegmentName, head: Uint8Array, done: SegmentMade): void {

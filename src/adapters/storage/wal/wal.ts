@@ -13,7 +13,7 @@ import type {
 import { EntryCursor } from './entry-cursor.ts';
 import { WalError, WalFailedError } from './errors.ts';
 import { RecordType, SEGMENT_BYTES, segmentName, type SegmentName } from './format.ts';
-import { RecordEncoder } from './record-encoder.ts';
+import { assertConsecutive, RecordEncoder } from './record-encoder.ts';
 import { isNoSpace } from '../disk-full.ts';
 import type { SegmentFile } from './segment-file.ts';
 import { SegmentList } from './segment-list.ts';
@@ -123,8 +123,8 @@ export class Wal implements DurableLog {
   append(hardState: HardState | undefined, entries: readonly EntryInit[], mode: AppendMode, done: LogDone): void {
     if (!this.#accepts()) return this.#refuse(done);
     this.#checkEntries(entries);
+    this.#checkState(hardState ?? this.#hardState, entries.at(-1)?.index ?? this.#lastIndex, mode);
     if (hardState !== undefined) {
-      this.#checkState(hardState);
       this.#hardState = { ...hardState };
       this.#isStatePending = true;
     }
@@ -208,25 +208,22 @@ export class Wal implements DurableLog {
 
   /** Entries that recovery would reject must never reach a file. */
   #checkEntries(entries: readonly EntryInit[]): void {
-    let last = this.#lastIndex;
-    for (const { index = 0 } of entries) {
-      assert(index > this.#encodedState.commit && index <= last + 1, 'entry does not fit on the log', {
-        index,
-        last,
-        commit: this.#encodedState.commit,
-      });
-      last = index;
-    }
+    if (entries.length === 0) return;
+    const first = entries[0]?.index ?? 0;
+    const { commit } = this.#encodedState;
+    const last = this.#lastIndex;
+    assert(first > commit && first <= last + 1, 'entry does not fit on the log', { index: first, last, commit });
+    assertConsecutive(entries, first);
   }
 
-  #checkState({ term, commit }: HardState): void {
+  /** `lastIndex` is the end of the log after this append. */
+  #checkState({ term, vote, commit }: HardState, lastIndex: number, mode: AppendMode): void {
     const before = this.#hardState;
-    assert(term >= before.term && commit >= before.commit, 'hard state goes back', {
-      term,
-      commit,
-      termBefore: before.term,
-      commitBefore: before.commit,
-    });
+    const numbers = { term, vote, commit, termBefore: before.term, commitBefore: before.commit, lastIndex };
+    assert(term >= before.term && commit >= before.commit, 'hard state goes back', numbers);
+    assert(commit <= lastIndex, 'commit index beyond the end of the log', numbers);
+    // A lazy append is acknowledged before it is durable.
+    assert(mode === 'sync' || (term === before.term && vote === before.vote), 'lazy change of term or vote', numbers);
   }
 
   /** Encodes the entries, then the hard state if it changed. `isFollowed`: the caller adds another record. */
@@ -315,6 +312,8 @@ export class Wal implements DurableLog {
   /** Writes the group off the main thread, file by file: a file is complete and on disk before the next one appears. */
   #write(group: Group): void {
     const { progress } = this.#options;
+    assert(!this.#busy, 'WAL group written beside another', { lastIndex: this.#lastIndex });
+    assert(this.#failure === undefined, 'WAL written after a failure', { lastIndex: this.#lastIndex });
     this.#busy = true;
     let starting = true;
     let next = 0;

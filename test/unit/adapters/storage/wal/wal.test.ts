@@ -57,6 +57,11 @@ function append(wal: Wal, index: number, dataBytes?: number): void {
   wal.append(undefined, [entry(index, dataBytes)], 'sync', note(`entry ${index}`));
 }
 
+/** Appends entry 1 with a term and a vote, which a later lazy append must repeat. */
+function appendWithVote(wal: Wal, dataBytes?: number): void {
+  wal.append({ term: 1, vote: 7n, commit: 0 }, [entry(1, dataBytes)], 'sync', note('entry 1'));
+}
+
 /** Runs the callbacks queued so far, but not those that they queue. */
 function runIteration(): void {
   for (let left = loop.size; left > 0; left--) loop.run();
@@ -106,7 +111,7 @@ describe('group commit', () => {
 
   test('callbacks run in call order, across all kinds of operations', () => {
     const wal = createWal(options(), IDS);
-    append(wal, 1);
+    appendWithVote(wal);
     runIteration();
     wal.append({ term: 1, vote: 7n, commit: 1 }, [], 'lazy', note('commit 1'));
     wal.markSnapshot({ index: 1, term: 1 }, note('mark 1'));
@@ -135,7 +140,7 @@ describe('group commit', () => {
 describe('an update of only the commit index', () => {
   test('is acknowledged without a sync, and is written with the next append', () => {
     const wal = createWal(options(), IDS);
-    append(wal, 1);
+    appendWithVote(wal);
     loop.runAll();
     const { syncs, steps } = fs;
     wal.append({ term: 1, vote: 7n, commit: 1 }, [], 'lazy', note('commit 1'));
@@ -150,7 +155,7 @@ describe('an update of only the commit index', () => {
 
   test('is written by close', () => {
     const wal = createWal(options(), IDS);
-    append(wal, 1);
+    appendWithVote(wal);
     wal.append({ term: 1, vote: 7n, commit: 1 }, [], 'lazy', note('commit 1'));
     wal.close(note('close'));
     loop.runAll();
@@ -160,7 +165,7 @@ describe('an update of only the commit index', () => {
 
   test('is written before a snapshot record that depends on it', () => {
     const wal = createWal(options(), IDS);
-    append(wal, 1);
+    appendWithVote(wal);
     wal.append({ term: 1, vote: 7n, commit: 1 }, [], 'lazy', note('commit 1'));
     wal.markSnapshot({ index: 1, term: 1 }, note('mark 1'));
     loop.runAll();
@@ -276,7 +281,8 @@ describe('WAL segments', () => {
     /** One entry per file: file n begins with entry n + 1. */
     function tenSegments(filesMax: number, more: Partial<WalOptions> = {}): Wal {
       const wal = createWal(options({ segmentBytes: 500, filesMax, ...more }), IDS);
-      for (let index = 1; index <= 10; index++) append(wal, index, 500);
+      appendWithVote(wal, 500);
+      for (let index = 2; index <= 10; index++) append(wal, index, 500);
       wal.append({ term: 1, vote: 7n, commit: 10 }, [], 'lazy', note('commit'));
       loop.runAll();
       return wal;
