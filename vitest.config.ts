@@ -19,8 +19,8 @@ export default defineConfig({
     expect: { poll: { timeout: WAIT_MS } },
     pool: 'forks',
     setupFiles: ['test/support/equal-bytes.ts'],
-    // Servers inherit it.
-    env: { QUORATE_POISON_BUFFERS: '1' },
+    // Servers inherit these.
+    env: { QUORATE_POISON_BUFFERS: '1', QUORATE_CHECK_POOL: '1' },
     // A test counts objects with the experimental v8.queryObjects().
     execArgv: ['--disable-warning=ExperimentalWarning'],
     reporters: [new SummaryReporter(), process.env['TEST_REPORTER'] ?? 'minimal'],

@@ -80,6 +80,7 @@ These have no flag, and also apply with a configuration file.
 | --- | --- | --- |
 | \`QUORATE_TRANSPORT\` | \`h2\` | The gRPC transport of the client port. \`grpc-js\` is a slower fallback ([ADR 3](internals/adr/0003-transport-and-metrics.md)). |
 | \`QUORATE_POISON_BUFFERS\` | | For tests: if not empty, reused buffers are overwritten after each use. |
+| \`QUORATE_CHECK_POOL\` | | For tests: if not empty, the memory pool asserts its invariants. |
 | \`QUORATE_MAP_GIB\` | 64, or what fits | The address space reserved for the database, from 1 to 1024 GiB. It does not limit the database. Lower it in an emulator that cannot map the default. |
 | \`QUORATE_RUN_AS\` | the path that was run | The first word of the server's command line in \`ps\`, on Linux. Link the program as \`etcd\` for tools that look for that name, such as kube-bench. |
 | \`QUORATE_NOHUP\` | set under \`nohup\` | If not empty, SIGHUP is ignored; otherwise it stops the server. Set it yourself if you run \`quorate.mjs\` directly, because Node undoes \`nohup\`. |

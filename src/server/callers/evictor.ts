@@ -6,6 +6,7 @@
  *
  * A client that reads or sends 64 KiB per second is never evicted.
  */
+import { assert } from '#core/base/assert.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Lane } from './lane.ts';
 import type { Refusals } from './refusals.ts';
@@ -37,6 +38,7 @@ export interface Holder {
 
 /** See MemoryPool. */
 export interface WatchedPool {
+  readonly isChecked: boolean;
   readonly lanes: readonly Lane[];
   readonly standing: Lane;
   readonly calls: Lane;
@@ -133,6 +135,7 @@ export class Evictor {
     const demand = this.#demand();
     // A full lane counts too, so that the records outlast the gaps between a waiting client's calls.
     if (!pool.lanes.some((lane) => lane !== pool.standing && (demand.has(lane) || lane.isFull))) return false;
+    if (pool.isChecked) this.#checkShortage();
     // The HTTP requests of a connection share its delay.
     const delays = new Map<unknown, number>();
     for (const holder of this.#holders) {
@@ -147,6 +150,12 @@ export class Evictor {
     this.#samples = samples;
     for (const lane of pool.lanes) this.#relieve(lane, demand);
     return true;
+  }
+
+  #checkShortage(): void {
+    const { spareBytes, calls, lanes } = this.#pool;
+    const isShort = spareBytes <= 0 || calls.isFull || lanes.some((lane) => lane.wantedBytes > 0);
+    assert(isShort, 'clients may be evicted without a shortage', { spareBytes });
   }
 
   #demand(): Demand {

@@ -3,10 +3,11 @@
  *
  * Invariants:
  * - Below its floor, a lane grants a permit whatever the other lanes hold. Only a very large one needs free memory.
- * - Its limit applies only in a shortage: it grants whatever fits into the pool's spare memory.
+ * - Its limit applies only in a shortage: it grants whatever fits into the pool's spare memory, unless a waiter is overdue.
  * - In a shortage, a permit overtakes waiters only if it is small, or half their size. Over time, they get as many bytes.
  * - In a shortage, a connection that holds half of the limit waits, so that its slow uploads cannot hold up the others.
  */
+import { assert } from '#core/base/assert.ts';
 import { contextCanceled, etcdError } from '#core/base/etcd-error.ts';
 import type { Caller } from './caller.ts';
 
@@ -17,6 +18,8 @@ export type Claimant = Pick<Caller, 'cancelled' | 'connection' | 'heldBytes' | '
 
 /** The pool as its lanes use it. */
 export interface LaneOwner {
+  /** Whether the lane asserts its invariants. */
+  readonly isChecked?: boolean;
   readonly sizeBytes: number;
   readonly floorBytes: number;
   readonly freeBytes: number;
@@ -56,6 +59,7 @@ export class Permit {
 
   /** Never waits or fails: for memory that is already in use. */
   resize(bytes: number): void {
+    if (this.lane.isChecked) assert(bytes >= 0 && bytes < Infinity, 'invalid permit', { bytes });
     const byBytes = bytes - this.#bytes;
     this.#bytes = bytes;
     if (byBytes !== 0) this.lane.changed(byBytes, this.#connection);
@@ -90,6 +94,10 @@ export class Lane {
     this.#pool = pool;
   }
 
+  get isChecked(): boolean {
+    return this.#pool.isChecked === true;
+  }
+
   get usedBytes(): number {
     return this.#usedBytes;
   }
@@ -107,6 +115,10 @@ export class Lane {
   /** What the next waiter needs, or 0. */
   get wantedBytes(): number {
     return this.#next?.bytes ?? 0;
+  }
+
+  get waiters(): number {
+    return this.#queues.values().reduce((count, queue) => count + queue.size, 0);
   }
 
   get #next(): Waiter | undefined {
@@ -158,7 +170,9 @@ export class Lane {
   }
 
   tryAcquire(bytes: number, connection: unknown): Permit | undefined {
-    if (!this.admits(bytes, connection)) return undefined;
+    const isAdmitted = this.admits(bytes, connection);
+    if (this.isChecked) this.#checkAdmission(bytes, connection, isAdmitted);
+    if (!isAdmitted) return undefined;
     if (this.#queues.size > 0) this.#overtakenBytes += bytes;
     return new Permit(this, bytes, connection);
   }
@@ -249,6 +263,18 @@ export class Lane {
     if (bytes > this.bytesOf(this.#heaviest)) this.#heaviest = connection;
     if (bytes === 0) this.#acquiredBytes.delete(connection);
     else this.#acquiredBytes.set(connection, bytes);
+  }
+
+  #checkAdmission(bytes: number, connection: unknown, isAdmitted: boolean): void {
+    const spareBytes = this.#pool.spareBytesOf(this);
+    if (bytes <= spareBytes) {
+      assert(isAdmitted || this.#isOverdue, 'a lane refuses spare memory', { bytes, spareBytes });
+    } else if (isAdmitted && bytes > SMALL_PERMIT_BYTES) {
+      const [ownBytes, { limitBytes }] = [this.bytesOf(connection), this];
+      const aheadBytes = this.#next?.expectedBytes ?? Infinity;
+      assert(2 * bytes <= aheadBytes, 'a large permit overtakes a waiter', { bytes, aheadBytes });
+      assert(ownBytes === 0 || ownBytes < limitBytes / 2, 'a connection exceeds its half', { ownBytes, limitBytes });
+    }
   }
 
   /** Whether the next waiter has been overtaken so often that it could starve. */

@@ -10,7 +10,11 @@
  * - A call that waits for its response's memory holds at most a permit of `requests`. Only `longReads` waits for other
  *   lanes, and it does not wait for `requests` while such a call is in its queue.
  * - A release wakes the waiters in the same event-loop iteration or the next.
+ *
+ * Only tests assert the invariants of the pool, its lanes and its evictor. A broken one delays or refuses a client, but
+ * loses no data, so it must not stop a member.
  */
+import { assert } from '#core/base/assert.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import { AMPLE_MEMORY } from '../memory-plan.ts';
 import { Evictor } from './evictor.ts';
@@ -95,6 +99,7 @@ interface Sized {
 }
 
 export class MemoryPool implements LaneOwner {
+  readonly isChecked: boolean = Boolean(process.env['QUORATE_CHECK_POOL']);
   readonly #rules = new Map<Lane, LaneRule>();
   /** Connections, their write buffers, streaming calls, watches and leases. */
   readonly standing = this.#addLane({ share: 15 / 16, bytesMax: Infinity, waits: false });
@@ -264,6 +269,7 @@ export class MemoryPool implements LaneOwner {
 
   release(buffer: Sized): void {
     const known = this.#buffers.get(buffer);
+    if (this.isChecked) assert(known !== undefined, 'a buffer is released but not retained', { bytes: buffer.length });
     if (known === undefined || --known.users > 0) return;
     known.permit.release();
     this.#buffers.delete(buffer);
@@ -438,7 +444,36 @@ export class MemoryPool implements LaneOwner {
       for (const permit of this.#built.values()) permit.release();
       this.#isWakeDue = false;
       for (const lane of this.lanes) lane.serve();
+      // A grant or a release during this round has scheduled another one.
+      if (this.isChecked && !this.#isWakeDue) this.#checkServed();
     });
+  }
+
+  /** Call once every lane has granted all that it can. */
+  #checkServed(): void {
+    const { usedBytes, spareBytes, floorBytes } = this;
+    const lanesBytes = this.lanes.reduce((sum, lane) => sum + lane.usedBytes, 0);
+    // Permits may have fractional sizes, whose sums are rounded.
+    assert(Math.abs(lanesBytes - usedBytes) < 1, 'the pool has miscounted its bytes', { usedBytes, lanesBytes });
+    // A release wakes the lanes only if this count is right.
+    const waiters = this.lanes.reduce((sum, lane) => sum + lane.waiters, 0);
+    assert(waiters === this.#waiters, 'the pool has miscounted its waiters', { waiters, counted: this.#waiters });
+    for (const lane of this.lanes) {
+      const { wantedBytes } = lane;
+      if (wantedBytes === 0 || !this.#ruleOf(lane).waits) continue;
+      const numbers = { lane: this.lanes.indexOf(lane), wantedBytes, laneBytes: lane.usedBytes, spareBytes };
+      assert(wantedBytes > spareBytes, 'a client waits for spare memory', numbers);
+      // From half of the floor on, the waiter's own connection may hold half of the limit.
+      const waitsForOwnLane = lane.usedBytes >= floorBytes / 2;
+      assert(waitsForOwnLane || this.#mayWaitForOthers(lane), 'a client waits for no memory that can return', numbers);
+    }
+  }
+
+  #mayWaitForOthers(lane: Lane): boolean {
+    if (lane !== this.longReads) return false;
+    const isBlocked = (other: Lane): boolean =>
+      other === this.requests && lane.hasWaiterHolding(PERMITTED_REQUEST_BYTES_MIN);
+    return this.lanes.some((other) => this.#ruleOf(other).waits && this.#borrowedBy(other) > 0 && !isBlocked(other));
   }
 }
 
