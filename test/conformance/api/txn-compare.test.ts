@@ -25,7 +25,8 @@ describeTargets('txn compares', (target) => {
   it('evaluates every compare target with every operator', async () => {
     const { client } = target();
     const key = target().prefix();
-    const { ID } = await client.leaseGrant({ TTL: 60, ID: 1000 + (Date.now() % 1000) });
+    // Servers issue IDs of this size. As doubles, neighbouring ones are equal.
+    const { ID } = await client.leaseGrant({ TTL: 60, ID: 2n ** 63n - 2000n + BigInt(Date.now() % 1000) });
     const created = (await client.put({ key, value: 'm' })).header.revision;
     await client.put({ key, value: 'm' });
     const modified = (await client.put({ key, value: 'm', lease: ID })).header.revision;

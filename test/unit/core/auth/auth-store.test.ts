@@ -170,6 +170,19 @@ describe('permission checks', () => {
     expect(() => store.checkAdmin(NOBODY)).toThrow('etcdserver: user name is empty');
   });
 
+  test('follow tables that a snapshot has replaced, after reload()', () => {
+    enableAuth();
+    store.addUser('u', HASH);
+    store.addRole('r');
+    store.grantRole('u', 'r');
+    store.grantPermission('r', { permType: PermissionType.READ, key: bytes('k'), rangeEnd: END });
+    const read = (): void => store.checkRead(at('u'), bytes('k'), END);
+    expect(read).not.toThrow();
+    new AuthStore(tables).revokePermission('r', bytes('k'), END);
+    store.reload();
+    expect(read).toThrow('permission denied');
+  });
+
   test('reflect a permission change immediately', () => {
     enableAuth();
     store.addUser('u', HASH);

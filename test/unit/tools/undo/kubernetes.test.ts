@@ -216,6 +216,13 @@ describe('during undo, an object', () => {
     expect(Object.fromEntries(made.skipped)).toEqual({ managed: 3, opaquePod: 1, event: 1, lease: 1 });
   });
 
+  test('that has got a lease since the revision is not reverted', async () => {
+    const revision = put('configmaps/shop/lock');
+    cluster.put(`${ROOT}configmaps/shop/lock`, 'held', 7n);
+    const made = await plan(revision, { revertModified: true });
+    expect([paths(made), [...made.skipped]]).toEqual([[], [['lease', 1]]]);
+  });
+
   test('that was restored and then updated is skipped, but a new object of the same name is reported', async () => {
     encrypts = /^secrets/;
     const all = ['configmaps/shop/a', 'secrets/shop/a', 'configmaps/shop/b', 'configmaps/shop/c', ACCOUNT];

@@ -1,5 +1,6 @@
 /** An import builds the same index rows as the writes that produced the database. */
 import { expect, test } from 'vitest';
+import { rangeOf } from '#core/apply/range-of.ts';
 import { EMPTY } from '#core/base/bytes.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import type { Reader, Table } from '#core/mvcc/backend.ts';
@@ -19,7 +20,7 @@ function rowsOf(reader: Reader, table: Table): [Uint8Array, Uint8Array][] {
   return rows;
 }
 
-async function imported(live: Reader): Promise<WriteBuffer> {
+async function imported(live: Reader, workingBytes?: number): Promise<WriteBuffer> {
   const file = new MemoryFileSystem().open('/db', 'create');
   const writer = new DatabaseWriter(file);
   writer.beginBucket('key');
@@ -29,7 +30,7 @@ async function imported(live: Reader): Promise<WriteBuffer> {
   writer.endBucket();
   writer.finish();
   const backend = new MemoryBackend();
-  await fillDatabase(new DatabaseReader(file), backend);
+  await fillDatabase(new DatabaseReader(file), backend, undefined, workingBytes);
   return new WriteBuffer(backend);
 }
 
@@ -55,3 +56,26 @@ test.each([0n, 7n])(
     );
   },
 );
+
+test.each([
+  ['one run', undefined],
+  ['several runs', 32 * 1024],
+])('an import whose index takes %s has every key, version and lease', async (_, workingBytes) => {
+  const live = new WriteBuffer(new MemoryBackend());
+  const store = new MvccStore(live);
+  const keys = 1500;
+  for (let write = 0; write < 2.5 * keys; write++) {
+    const key = utf8Encode(`key ${(write * 7) % keys}`);
+    const txn = store.begin();
+    if (write % 11 === 0) txn.deleteRange(key, EMPTY);
+    else txn.put(key, utf8Encode(`value ${write}`), BigInt(write % 7));
+    txn.end();
+  }
+  const copy = await imported(live, workingBytes);
+  for (const table of ['rev', 'cur', 'hist', 'leaseKeys'] as const)
+    expect(rowsOf(copy, table), table).toEqual(rowsOf(live, table));
+  const all = rangeOf(Uint8Array.of(0), Uint8Array.of(0));
+  const { kvs, count } = store.range(all);
+  expect(new MvccStore(copy).range(all).kvs).toEqual(kvs);
+  expect(new MvccStore(copy).range({ ...all, countOnly: true }).count).toBe(count);
+});
