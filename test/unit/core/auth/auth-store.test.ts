@@ -143,6 +143,78 @@ describe('the auth store', () => {
   });
 });
 
+describe('the auth store with a user who may read one key', () => {
+  const contents = (of: AuthStore): unknown => ({
+    state: [of.enabled, of.revision],
+    users: of.userNames().map((name) => [name, of.rolesOf(name), of.credentialsOf(name)?.passwordHash.join()]),
+    roles: of.roleNames().map((name) => [name, of.permissionsOf(name).length]),
+  });
+  const user = () => ({ username: 'u', revision: store.revision });
+
+  beforeEach(() => {
+    enableAuth();
+    store.addUser('u', HASH);
+    store.addRole('r');
+    store.grantRole('u', 'r');
+    store.grantPermission('r', { permType: PermissionType.READ, key: bytes('k'), rangeEnd: END });
+  });
+
+  test.each<[string, () => void]>([
+    ['deleteUser', () => store.deleteUser('u')],
+    ['changePassword', () => store.changePassword('u', bytes('other'))],
+    ['revokeRole', () => store.revokeRole('u', 'r')],
+    ['deleteRole', () => store.deleteRole('r')],
+    ['revokePermission', () => store.revokePermission('r', bytes('k'), END)],
+    ['disable', () => store.disable()],
+  ])('%s is stored, and outdates the earlier revision', (_, change) => {
+    const { revision } = store;
+    const follower = new AuthStore(tables);
+    change();
+    expect(store.revision).toBe(revision + 1);
+    follower.reload();
+    expect(contents(follower)).toEqual(contents(store));
+  });
+
+  test('reload() forgets what the tables no longer hold', () => {
+    for (const rows of Object.values(tables.tables)) rows.clear();
+    store.reload();
+    expect(contents(store)).toEqual({ state: [false, 1], users: [], roles: [] });
+  });
+
+  test('the version counts the enabling of auth', () => {
+    store.disable();
+    const { version } = store;
+    store.enable();
+    expect(store.version).toBeGreaterThan(version);
+  });
+
+  test('root cannot be locked out', () => {
+    store.addRole('root');
+    expect(() => store.deleteUser('root')).toThrow('invalid auth management');
+    expect(() => store.deleteRole('root')).toThrow('invalid auth management');
+    expect(() => store.revokeRole('root', 'root')).toThrow('invalid auth management');
+    store.disable();
+    store.revokeRole('root', 'root');
+    expect(() => store.enable()).toThrow('root user does not have root role');
+  });
+
+  test('a permission for an empty range is refused', () => {
+    const permission = { permType: PermissionType.READ, key: bytes('k'), rangeEnd: bytes('k') };
+    expect(() => store.grantPermission('r', permission)).toThrow('invalid auth management');
+  });
+
+  test('the readable parts of a range exclude keys that the user may only write', () => {
+    store.grantPermission('r', { permType: PermissionType.WRITE, key: bytes('w'), rangeEnd: END });
+    expect(store.readableParts(user(), bytes('a'), bytes('l'))).toHaveLength(1);
+    expect(() => store.readableParts(user(), bytes('l'), bytes('z'))).toThrow('permission denied');
+  });
+
+  test('a role can stand in for root only where the check names it', () => {
+    expect(() => store.checkAdmin(user(), 'r')).not.toThrow();
+    expect(() => store.checkAdmin(user(), 'other')).toThrow('permission denied');
+  });
+});
+
 describe('permission checks', () => {
   const at = (username: string, revision = store.revision) => ({ username, revision });
 

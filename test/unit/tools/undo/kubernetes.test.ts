@@ -223,6 +223,35 @@ describe('during undo, an object', () => {
     expect([paths(made), [...made.skipped]]).toEqual([[], [['lease', 1]]]);
   });
 
+  test('that is newer is not removed if it has a lease, has a controller, or is excluded', async () => {
+    const revision = put(NAMESPACE);
+    cluster.put(`${ROOT}configmaps/shop/lock`, 'held', 7n);
+    put('pods/shop/managed', ownedBy('replicasets/shop/web'));
+    put('secrets/shop/excluded');
+    put('configmaps/shop/new');
+    const made = await plan(revision, { removeNewer: true, excluded: [utf8Encode(`${ROOT}secrets/`)] });
+    expect(paths(made)).toEqual(['configmaps/shop/new']);
+    expect(Object.fromEntries(made.skipped)).toEqual({ lease: 1, managed: 1, excluded: 1 });
+  });
+
+  test('whose deletion an earlier undo took back is not written again', async () => {
+    put('configmaps/shop/a');
+    const revision = put('configmaps/shop/a', DELETING);
+    remove('configmaps/shop/a');
+    await applyPlan(cluster, (await plan(revision)).groups);
+    const again = await plan(revision, { revertModified: true });
+    expect([paths(again), [...again.skipped]]).toEqual([[], [['restored', 1]]]);
+  });
+
+  test('that is the recreated root CA of a namespace is left to its controller', async () => {
+    const path = 'configmaps/shop/kube-root-ca.crt';
+    const revision = put(path);
+    remove(path);
+    put(path, { uid: 'new' });
+    const made = await plan(revision);
+    expect([problems(made), [...made.skipped]]).toEqual([[], [['managed', 1]]]);
+  });
+
   test('that was restored and then updated is skipped, but a new object of the same name is reported', async () => {
     encrypts = /^secrets/;
     const all = ['configmaps/shop/a', 'secrets/shop/a', 'configmaps/shop/b', 'configmaps/shop/c', ACCOUNT];

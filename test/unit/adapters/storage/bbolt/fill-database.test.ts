@@ -1,10 +1,13 @@
 /** An import builds the same index rows as the writes that produced the database. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { rangeOf } from '#core/apply/range-of.ts';
 import { EMPTY } from '#core/base/bytes.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
+import { encodeKeyValue } from '#core/gen/mvccpb.ts';
 import type { Reader, Table } from '#core/mvcc/backend.ts';
+import { IndexBuilder } from '#core/mvcc/index-builder.ts';
 import { POINTERS } from '#core/mvcc/key-index.ts';
+import { encodeRevision } from '#core/mvcc/revision.ts';
 import { MvccStore } from '#core/mvcc/store.ts';
 import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
 import { DatabaseReader } from '#adapters/storage/bbolt/database-reader.ts';
@@ -20,7 +23,7 @@ function rowsOf(reader: Reader, table: Table): [Uint8Array, Uint8Array][] {
   return rows;
 }
 
-async function imported(live: Reader, workingBytes?: number): Promise<WriteBuffer> {
+async function imported(live: Reader, workingBytes?: number, backend = new MemoryBackend()): Promise<WriteBuffer> {
   const file = new MemoryFileSystem().open('/db', 'create');
   const writer = new DatabaseWriter(file);
   writer.beginBucket('key');
@@ -29,7 +32,6 @@ async function imported(live: Reader, workingBytes?: number): Promise<WriteBuffe
   writer.beginBucket('meta');
   writer.endBucket();
   writer.finish();
-  const backend = new MemoryBackend();
   await fillDatabase(new DatabaseReader(file), backend, undefined, workingBytes);
   return new WriteBuffer(backend);
 }
@@ -57,13 +59,10 @@ test.each([0n, 7n])(
   },
 );
 
-test.each([
-  ['one run', undefined],
-  ['several runs', 32 * 1024],
-])('an import whose index takes %s has every key, version and lease', async (_, workingBytes) => {
+/** Writes, overwrites and deletes `keys` keys, most of them with a lease. */
+function written(keys: number): { live: WriteBuffer; store: MvccStore } {
   const live = new WriteBuffer(new MemoryBackend());
   const store = new MvccStore(live);
-  const keys = 1500;
   for (let write = 0; write < 2.5 * keys; write++) {
     const key = utf8Encode(`key ${(write * 7) % keys}`);
     const txn = store.begin();
@@ -71,6 +70,14 @@ test.each([
     else txn.put(key, utf8Encode(`value ${write}`), BigInt(write % 7));
     txn.end();
   }
+  return { live, store };
+}
+
+test.each([
+  ['one run', undefined],
+  ['several runs', 32 * 1024],
+])('an import whose index takes %s has every key, version and lease', async (_, workingBytes) => {
+  const { live, store } = written(1500);
   const copy = await imported(live, workingBytes);
   for (const table of ['rev', 'cur', 'hist', 'leaseKeys'] as const)
     expect(rowsOf(copy, table), table).toEqual(rowsOf(live, table));
@@ -78,4 +85,28 @@ test.each([
   const { kvs, count } = store.range(all);
   expect(new MvccStore(copy).range(all).kvs).toEqual(kvs);
   expect(new MvccStore(copy).range({ ...all, countOnly: true }).count).toBe(count);
+});
+
+test('an import bounds its commits and the runs of its index by the working memory', async () => {
+  using runs = vi.spyOn(IndexBuilder.prototype, 'rows');
+  const backend = new MemoryBackend();
+  const commits = vi.spyOn(backend, 'commit');
+  await imported(written(500).live, 32 * 1024, backend);
+  expect(runs.mock.calls.length).toBeGreaterThan(2);
+  // Table `rev` alone has over 80 kB, and a commit may take 2 kB.
+  expect(commits.mock.calls.length).toBeGreaterThan(40);
+});
+
+test('an import fails if a commit does', async () => {
+  const backend = new MemoryBackend();
+  vi.spyOn(backend, 'commit').mockImplementationOnce((_, done) => done(new Error('the disk is full')));
+  await expect(imported(written(10).live, undefined, backend)).rejects.toThrow('the disk is full');
+});
+
+test('an import fails at a revision beyond the limit', async () => {
+  const { live } = written(10);
+  const revision = 2 ** 53;
+  const kv = encodeKeyValue({ key: utf8Encode('k'), createRevision: 2, modRevision: revision, version: 1 });
+  live.put('rev', encodeRevision(revision, 0), kv);
+  await expect(imported(live)).rejects.toThrow("above quorate's limit");
 });
