@@ -25,7 +25,7 @@ import { licencesOf, packageDirs } from './build/licences.ts';
 import { launcherScript } from './build/launcher.ts';
 import { builtInModules, latePackages, packageGroups } from './build/plugins.ts';
 import { packageComponents, writeSbom } from './build/sbom.ts';
-import { embeddedUiAssets } from './ui-assets.ts';
+import { embeddedUiAssets, UI_PACKAGES } from './ui-assets.ts';
 import nodeEnvironment from './node-environment.json' with { type: 'json' };
 import nodeOptions from './node-options.json' with { type: 'json' };
 
@@ -63,8 +63,8 @@ const shared = {
   logLevel: 'warning',
 } as const satisfies BuildOptions;
 
-/** All input files of the bundle. The dashboard with uPlot is built separately, and the file-lock addon is copied. */
-const inputs = new Set(['node_modules/uplot/package.json', 'node_modules/fs-native-extensions/package.json']);
+/** All input files of the bundle. The dashboard is built separately, and the file-lock addon is copied. */
+const inputs = new Set([...UI_PACKAGES, 'fs-native-extensions'].map((each) => `node_modules/${each}/package.json`));
 
 mkdirSync(outdir, { recursive: true });
 removeOld();

@@ -4,11 +4,14 @@ import { join } from 'node:path';
 import { build, type Plugin } from 'esbuild';
 import type { UiAsset, UiAssets } from '#adapters/http/ui/assets.ts';
 
+/** The packages in the dashboard's files, for the list of licences and the SBOM. */
+export const UI_PACKAGES = ['diff', 'preact', 'uplot'];
+
 const SOURCES = join(import.meta.dirname, '..', 'src', 'ui');
 
 export async function buildUiAssets(): Promise<UiAssets> {
   const { outputFiles } = await build({
-    entryPoints: ['main.ts', 'style.css'].map((file) => ({ in: join(SOURCES, file), out: 'app' })),
+    entryPoints: ['main.tsx', 'style.css'].map((file) => ({ in: join(SOURCES, file), out: 'app' })),
     outdir: '/',
     write: false,
     bundle: true,
@@ -16,6 +19,8 @@ export async function buildUiAssets(): Promise<UiAssets> {
     platform: 'browser',
     format: 'esm',
     target: 'es2022',
+    jsx: 'automatic',
+    jsxImportSource: 'preact',
     // uPlot's licence wants its notice kept.
     legalComments: 'inline',
     // Ignore tsconfig.json, so that the output depends only on the sources.

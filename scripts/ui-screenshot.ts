@@ -74,7 +74,7 @@ async function shootCluster(): Promise<void> {
     }
     await page.setViewportSize({ width: 1280, height: 800 });
     await page.goto(`${url}#/keys?prefix=${encodeURIComponent('/registry/pods/shop-0/')}`);
-    await page.getByRole('button', { name: '/web-0' }).first().click();
+    await page.getByRole('link', { name: '/web-0' }).first().click();
     await page.locator('.history tr').nth(1).waitFor();
     await shoot(page, 'ui-keys.png', 'dark', false);
     return load;

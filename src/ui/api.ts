@@ -1,32 +1,16 @@
-/**
- * The dashboard's read-only API client. The page's Content-Security-Policy allows only the paths used here. The auth
- * token is held only in this object, which serves one session.
- */
-import { fromBase64, toBase64 } from './bytes.ts';
+/** The dashboard's read-only API client. The page's Content-Security-Policy allows only the paths used here. */
+import { prefixEnd } from '#core/base/bytes.ts';
 import type { ClusterFailure, ClusterView, ObjectView } from './cluster-view.ts';
+import { ApiError, isLoginNeeded } from './errors.ts';
 import type { UsageReport } from '#core/ports/usage-report.ts';
 import { jsonLines } from './json-lines.ts';
 import type { KeyValue } from './key-value.ts';
 import { isSecret, isSecretKey } from './kubernetes.ts';
 import { parseMetrics, type Metrics } from '#core/base/metrics-text.ts';
 
-const CODE_UNAUTHENTICATED = 16;
 const TIMEOUT_MS = 10_000;
 /** Longer than the member's scan of a prefix may take. */
 const USAGE_TIMEOUT_MS = 60_000;
-
-export class ApiError extends Error {
-  override readonly name = 'ApiError';
-  /** The gRPC status code, or 0 if the response had none. */
-  readonly code: number;
-  readonly isLoginNeeded: boolean;
-
-  constructor(message: string, code: number) {
-    super(message);
-    this.code = code;
-    this.isLoginNeeded = code === CODE_UNAUTHENTICATED || message.includes('user name is empty');
-  }
-}
 
 export interface RangeRequest {
   readonly key: Uint8Array;
@@ -69,49 +53,47 @@ export interface WatchBatch {
 
 type Json = Readonly<Record<string, unknown>>;
 
+/** The range end that covers all keys with this prefix. One zero byte means no end. */
+export function endOfPrefix(prefix: Uint8Array): Uint8Array {
+  return prefixEnd(prefix) ?? new Uint8Array(1);
+}
+
 export class Api {
-  readonly #closer = new AbortController();
-  readonly closed: AbortSignal = this.#closer.signal;
-  #token: string | undefined;
+  /** Ends every request, stream and pause, and fails all later ones. */
+  readonly signal: AbortSignal;
+  readonly #token: string | undefined;
+  readonly #onLoginNeeded: () => void;
 
-  get isLoggedIn(): boolean {
-    return this.#token !== undefined;
-  }
-
-  /** Discards the token, ends every request and stream, and fails all later ones. */
-  close(): void {
-    this.#token = undefined;
-    this.#closer.abort();
-  }
-
-  async logIn(name: string, password: string): Promise<void> {
-    const { token } = await this.#post('auth/authenticate', { name, password });
-    if (typeof token !== 'string') throw new ApiError('the server answered without a token', 0);
+  constructor(signal: AbortSignal, token: string | undefined, onLoginNeeded: () => void) {
+    this.signal = signal;
     this.#token = token;
+    this.#onLoginNeeded = onLoginNeeded;
+  }
+
+  async pause(ms: number): Promise<void> {
+    await new Promise((resolve) => setTimeout(resolve, ms));
+    this.signal.throwIfAborted();
+  }
+
+  /** Returns the token. */
+  async logIn(name: string, password: string): Promise<string> {
+    const { token } = await this.#post('auth/authenticate', { name, password });
+    if (typeof token !== 'string') throw new ApiError('the server responded without a token');
+    return token;
   }
 
   async cluster(): Promise<ClusterView> {
-    const response = await this.#fetch('api/cluster', {});
-    const body: unknown = await response.json();
-    if (response.ok) return body as ClusterView;
-    const { error, gateway } = body as ClusterFailure;
-    if (gateway) throw new ApiError(error, CODE_UNAUTHENTICATED);
-    throw new ApiError(`${error}; users can log in only where the JSON gateway is served`, 0);
+    return (await (await this.#fetch('api/cluster', {})).json()) as ClusterView;
   }
 
   async usage(query: Readonly<Record<string, string>>): Promise<UsageReport> {
-    const response = await this.#fetch(`api/usage?${new URLSearchParams(query).toString()}`, {
-      signal: AbortSignal.timeout(USAGE_TIMEOUT_MS),
-    });
-    const body: unknown = await response.json();
-    if (!response.ok) throw new ApiError((body as ClusterFailure).error, 0);
-    return body as UsageReport;
+    const signal = AbortSignal.timeout(USAGE_TIMEOUT_MS);
+    const response = await this.#fetch(`api/usage?${new URLSearchParams(query).toString()}`, { signal });
+    return (await response.json()) as UsageReport;
   }
 
   async metrics(): Promise<Metrics> {
-    const response = await this.#fetch('../metrics', {});
-    if (!response.ok) throw new ApiError(`/metrics answered with status ${response.status}`, 0);
-    return parseMetrics(await response.text());
+    return parseMetrics(await (await this.#fetch('../metrics', {})).text());
   }
 
   async range(request: RangeRequest): Promise<RangeResult> {
@@ -131,7 +113,7 @@ export class Api {
     };
   }
 
-  /** Metadata of the Kubernetes objects in the range, by base64 key. Empty on an error status: it is optional. */
+  /** Metadata of the Kubernetes objects in the range, by base64 key. */
   async objects({ key, rangeEnd, limit = 1, revision = 0 }: RangeRequest): Promise<ReadonlyMap<string, ObjectView>> {
     const query = new URLSearchParams({
       ...addressOf(key, rangeEnd),
@@ -139,7 +121,7 @@ export class Api {
       revision: String(revision),
     });
     const response = await this.#fetch(`api/objects?${query.toString()}`, {});
-    const objects = response.ok ? ((await response.json()) as ObjectView[]) : [];
+    const objects = (await response.json()) as ObjectView[];
     return new Map(objects.map((object) => [object.key, object]));
   }
 
@@ -151,21 +133,21 @@ export class Api {
   }
 
   /** Streams until `signal` aborts or the server ends the watch. */
-  async *watch(request: WatchRequest, signal: AbortSignal): AsyncGenerator<WatchBatch> {
+  async *watch(request: WatchRequest, signal = this.signal): AsyncGenerator<WatchBatch> {
     const { key, rangeEnd, startRevision = 0 } = request;
-    const create = { ...interval(key, rangeEnd), start_revision: String(startRevision) };
+    const create = { ...interval(key, rangeEnd), start_revision: String(startRevision), progress_notify: true };
     const response = await this.#send('watch', { create_request: create }, signal);
-    if (!response.ok || response.body === null) throw await failureOf(response);
-    for await (const line of jsonLines(response.body)) {
+    for await (const line of jsonLines(response.body as ReadableStream<Uint8Array>)) {
+      // An aborted stream still yields the lines that it has read.
+      this.signal.throwIfAborted();
       const { result, error } = object(line);
-      if (error !== undefined) throw failure(object(error));
+      if (error !== undefined) throw failure(object(line), response);
       yield watchBatch(object(result));
     }
   }
 
   async #post(path: string, body: Json): Promise<Json> {
     const response = await this.#send(path, body, AbortSignal.timeout(TIMEOUT_MS));
-    if (!response.ok) throw await failureOf(response);
     return object(await response.json());
   }
 
@@ -173,33 +155,27 @@ export class Api {
     return this.#fetch(`../v3/${path}`, { method: 'POST', body: JSON.stringify(body), signal });
   }
 
-  #fetch(path: string, init: RequestInit): Promise<Response> {
+  async #fetch(path: string, init: RequestInit): Promise<Response> {
     const headers: Record<string, string> = this.#token === undefined ? {} : { Authorization: this.#token };
-    const signal = AbortSignal.any([this.closed, init.signal ?? AbortSignal.timeout(TIMEOUT_MS)]);
-    return fetch(path, { ...init, headers, signal, credentials: 'same-origin', cache: 'no-store' });
+    const signal = AbortSignal.any([this.signal, init.signal ?? AbortSignal.timeout(TIMEOUT_MS)]);
+    const response = await fetch(path, { ...init, headers, signal, credentials: 'same-origin', cache: 'no-store' });
+    if (response.ok) return response;
+    // A proxy's error page is not JSON.
+    const error = failure(object(await response.json().catch(() => undefined)), response);
+    this.signal.throwIfAborted();
+    if (isLoginNeeded(error)) this.#onLoginNeeded();
+    throw error;
   }
 }
 
-/** Turns an error into a message for the user. */
-export function explain(error: unknown): string {
-  if (error instanceof ApiError) return error.message;
-  if (error instanceof DOMException && error.name === 'TimeoutError') return 'the server did not answer in time';
-  if (error instanceof TypeError) return 'the server cannot be reached';
-  return error instanceof Error ? error.message : String(error);
-}
-
-async function failureOf(response: Response): Promise<ApiError> {
-  const text = await response.text();
-  try {
-    return failure(object(JSON.parse(text)));
-  } catch {
-    return new ApiError(`the server answered with status ${response.status}`, 0);
-  }
-}
-
-function failure(body: Json): ApiError {
-  const { message, code } = object(body['error'] ?? body);
-  return new ApiError(typeof message === 'string' ? message : 'the server answered with an error', number(code));
+/** `body` is an error of the gateway, or a ClusterFailure. */
+function failure(body: Json, { status }: Response): ApiError {
+  const { gateway, lostQuorum } = body as Partial<ClusterFailure>;
+  const text = [body['message'], object(body['error'])['message'], body['error']].find(
+    (one) => typeof one === 'string',
+  );
+  const hint = gateway === false ? '; users can log in only where the JSON gateway is served' : '';
+  return new ApiError(`${text ?? `the server responded with HTTP status ${status}`}${hint}`, lostQuorum);
 }
 
 function watchBatch(result: Json): WatchBatch {
@@ -234,13 +210,13 @@ function keyValue(kv: Json): KeyValue {
 }
 
 function addressOf(key: Uint8Array, rangeEnd: Uint8Array | undefined): Record<string, string> {
-  return { key: toBase64(key), ...(rangeEnd !== undefined && { end: toBase64(rangeEnd) }) };
+  return { key: key.toBase64(), ...(rangeEnd !== undefined && { end: rangeEnd.toBase64() }) };
 }
 
 function interval(key: Uint8Array, rangeEnd: Uint8Array | undefined): Json {
   // The API rejects an empty key. The smallest valid key is one zero byte.
   const first = key.length === 0 ? new Uint8Array(1) : key;
-  return { key: toBase64(first), ...(rangeEnd !== undefined && { range_end: toBase64(rangeEnd) }) };
+  return { key: first.toBase64(), ...(rangeEnd !== undefined && { range_end: rangeEnd.toBase64() }) };
 }
 
 function revisionOf(body: Json): number {
@@ -248,7 +224,7 @@ function revisionOf(body: Json): number {
 }
 
 function bytesOf(value: unknown): Uint8Array {
-  return typeof value === 'string' ? fromBase64(value) : new Uint8Array();
+  return typeof value === 'string' ? Uint8Array.fromBase64(value) : new Uint8Array();
 }
 
 /** The gateway writes 64-bit numbers as text, and leaves out zeros. */

@@ -20,6 +20,23 @@ export interface ClusterView {
   readonly authEnabled: boolean;
   /** undefined if backups are not configured. */
   readonly backups?: BackupsView;
+  readonly lostQuorum?: LostQuorum | undefined;
+  /** The first prefixes and keys that the user may read. undefined if the user may read all keys, or without `gateway`. */
+  readonly readable?: readonly ReadableView[] | undefined;
+}
+
+/** The serving member has no leader, and is connected to too few voting members to elect one. */
+export interface LostQuorum {
+  /** Includes the serving member, unless it is a learner. */
+  readonly reachable: number;
+  readonly voters: number;
+  readonly needed: number;
+}
+
+export interface ReadableView {
+  /** Escaped with keyText(). */
+  readonly key: string;
+  readonly isPrefix: boolean;
 }
 
 export interface BackupsView {
@@ -97,4 +114,6 @@ export interface StatusView {
 export interface ClusterFailure {
   readonly error: string;
   readonly gateway: boolean;
+  /** For the login page, because a login needs the quorum. */
+  readonly lostQuorum?: LostQuorum | undefined;
 }

@@ -8,6 +8,22 @@ export function count(value: number | undefined): string {
   return value === undefined ? NONE : whole.format(value);
 }
 
+/** 1 key, 1,000 keys. */
+export function counted(value: number, noun: string): string {
+  return `${count(value)} ${noun}${value === 1 ? '' : 's'}`;
+}
+
+/** The inverse of count(), with or without its commas. 0 for no text, and undefined for text that is no whole number. */
+export function parseCount(text = ''): number | undefined {
+  const value = /^\s*(\d*|\d{1,3}(,\d{3})+)\s*$/.test(text) ? Number(text.replaceAll(',', '')) : NaN;
+  return Number.isSafeInteger(value) ? value : undefined;
+}
+
+/** The time of day, for a Unix time. */
+export function clock(unixSeconds: number): string {
+  return new Date(unixSeconds * 1000).toLocaleTimeString('en-GB', { hour12: false });
+}
+
 /** Three significant digits at most: 0.5, 12.3, 987, 12.3k, 4.56M. */
 export function short(value: number | undefined): string {
   if (value === undefined) return NONE;

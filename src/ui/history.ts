@@ -1,5 +1,9 @@
 /** The last rows of figures over time, in the columns that charts take. */
 
+export const POLL_SECONDS = 2;
+/** Maximum time span of a chart. */
+export const WINDOW_SECONDS = 600;
+
 export type Row = Readonly<Record<string, number | undefined>>;
 
 export class History {
@@ -7,7 +11,7 @@ export class History {
   readonly #times: number[] = [];
   readonly #rows: Row[] = [];
 
-  constructor(rowsMax: number) {
+  constructor(rowsMax = WINDOW_SECONDS / POLL_SECONDS) {
     this.#rowsMax = rowsMax;
   }
 
@@ -18,14 +22,6 @@ export class History {
     if (this.#times.length <= this.#rowsMax) return;
     this.#times.shift();
     this.#rows.shift();
-  }
-
-  get length(): number {
-    return this.#times.length;
-  }
-
-  get latest(): Row {
-    return this.#rows.at(-1) ?? {};
   }
 
   /** Times, then one column for each name; null where a figure is missing. */

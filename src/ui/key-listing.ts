@@ -2,8 +2,8 @@
  * Lists a page of the keys under a prefix. Keys that continue with the same path segment are one entry, a folder, and
  * the listing seeks past them. A page therefore costs at most two ranges per entry, however many keys there are.
  */
-import type { Api } from './api.ts';
-import { prefixEnd, successor } from './bytes.ts';
+import { equalBytes, successor } from '#core/base/bytes.ts';
+import { endOfPrefix, type Api } from './api.ts';
 import type { KeyValue } from './key-value.ts';
 
 export const ENTRIES_PER_PAGE = 50;
@@ -44,7 +44,7 @@ export function isFolder(entry: KeyValue | Folder): entry is Folder {
 
 export async function listPage(api: Pick<Api, 'range'>, request: ListRequest): Promise<Listing> {
   const { prefix, start, isFlat, seekRevision } = request;
-  const batch = { rangeEnd: prefixEnd(prefix), limit: ENTRIES_PER_PAGE, keysOnly: true };
+  const batch = { rangeEnd: endOfPrefix(prefix), limit: ENTRIES_PER_PAGE, keysOnly: true };
   let result = await api.range({ ...batch, key: start, revision: request.revision });
   const keys = result.count;
   let revision = request.revision || result.revision;
@@ -53,13 +53,13 @@ export async function listPage(api: Pick<Api, 'range'>, request: ListRequest): P
     for (const kv of result.kvs) {
       const folder = isFlat ? undefined : folderOf(kv.key, prefix);
       const last = entries.at(-1);
-      if (folder !== undefined && last !== undefined && isFolder(last) && isSame(last.prefix, folder)) last.keys++;
+      if (folder !== undefined && last !== undefined && isFolder(last) && equalBytes(last.prefix, folder)) last.keys++;
       else if (entries.length === ENTRIES_PER_PAGE) return { entries, next: folder ?? kv.key, keys, revision };
       else entries.push(folder === undefined ? kv : { prefix: folder, keys: 1 });
     }
     const last = entries.at(-1);
     if (!result.more || last === undefined) return { entries, next: undefined, keys, revision };
-    const key = isFolder(last) ? prefixEnd(last.prefix) : successor(last.key);
+    const key = isFolder(last) ? endOfPrefix(last.prefix) : successor(last.key);
     if (isFolder(last)) {
       revision = seekRevision;
       last.keys = (await api.range({ ...batch, key: last.prefix, rangeEnd: key, limit: 1, revision })).count;
@@ -67,6 +67,30 @@ export async function listPage(api: Pick<Api, 'range'>, request: ListRequest): P
       return { entries, next: key, keys, revision };
     }
     result = await api.range({ ...batch, key, revision });
+  }
+}
+
+/** Lists pages by their number. It remembers where each page begins, and reads the pages before one that it has not seen. */
+export class Pager {
+  readonly #request: Omit<ListRequest, 'start'>;
+  readonly #starts: Uint8Array[];
+  #keys = 0;
+
+  constructor(request: Omit<ListRequest, 'start'>) {
+    this.#request = request;
+    this.#starts = [request.prefix];
+  }
+
+  /** `wanted` counts from 1. Beyond the end, it returns the last page. `keys` counts the whole prefix. */
+  async page(api: Pick<Api, 'range'>, wanted: number): Promise<Listing & { readonly page: number }> {
+    let { revision } = this.#request;
+    for (let page = Math.min(wanted, this.#starts.length); ; page++) {
+      const listing = await listPage(api, { ...this.#request, start: this.#starts[page - 1] as Uint8Array, revision });
+      if (page === 1) this.#keys = listing.keys;
+      if (listing.next !== undefined) this.#starts[page] = listing.next;
+      if (page === wanted || listing.next === undefined) return { ...listing, keys: this.#keys, page };
+      revision = listing.revision;
+    }
   }
 }
 
@@ -83,8 +107,4 @@ export function foldersAbove(prefix: Uint8Array): Uint8Array[] {
 function folderOf(key: Uint8Array, prefix: Uint8Array): Uint8Array | undefined {
   const slash = key.indexOf(SLASH, Math.max(1, prefix.length));
   return slash < 0 ? undefined : key.subarray(0, slash + 1);
-}
-
-function isSame(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, at) => byte === b[at]);
 }

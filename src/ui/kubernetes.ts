@@ -1,8 +1,10 @@
 /** Recognises and describes Kubernetes objects. The contents of a Secret are never displayed. */
 import type { KeyValue } from './key-value.ts';
-import { escaped, utf8 } from './bytes.ts';
+import { keyText } from '#core/base/key-text.ts';
+import { utf8Decode } from '#core/base/utf8.ts';
 import type { ObjectView } from './cluster-view.ts';
 import { duration } from './format.ts';
+import { headOf } from './value-text.ts';
 
 /** Where API servers keep their objects: those of most distributions, and OpenShift's. */
 const OBJECTS = ['/registry/', '/kubernetes.io/', 'kubernetes.io/'];
@@ -25,9 +27,9 @@ export function isSecretKey(key: Uint8Array): boolean {
 /** Recognises a Secret by its key or, for API servers with a custom prefix, by its value. */
 export function isSecret({ key, value }: Pick<KeyValue, 'key' | 'value'>): boolean {
   if (isSecretKey(key)) return true;
-  if (startsWith(value, FRAME_MARK)) return utf8(key)?.includes('/secrets/') === true;
+  if (startsWith(value, FRAME_MARK)) return utf8Decode(key)?.includes('/secrets/') === true;
   if (isPacked(value)) return typeOf(value)?.kind === 'Secret';
-  const text = value[0] === 0x7b ? utf8(value) : undefined;
+  const text = value[0] === 0x7b ? utf8Decode(value) : undefined;
   // Objects that refer to a Secret match JSON_KIND too, so confirm by parsing.
   return text !== undefined && JSON_KIND.test(text) && isSecretJson(text);
 }
@@ -57,7 +59,7 @@ export function preview({ value, isSecret: isHidden }: KeyValue, bytesMax: numbe
   if (isHidden) return 'Secret';
   if (startsWith(value, FRAME_MARK)) return 'Compressed object';
   const type = isPacked(value) ? typeOf(value) : undefined;
-  return type === undefined ? escaped(value.subarray(0, bytesMax)) : `${type.apiVersion} ${type.kind}`;
+  return type === undefined ? keyText(headOf(value, bytesMax)) : `${type.apiVersion} ${type.kind}`;
 }
 
 /** One line: what it is and how old. */

@@ -71,6 +71,14 @@ export function figures(before: Reading | undefined, now: Reading): Figures {
   };
 }
 
+export function nameOf({ id, name }: MemberView): string {
+  return name === '' ? `${id} (not started)` : name;
+}
+
+export function membersByName({ members }: ClusterView): MemberView[] {
+  return members.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }));
+}
+
 /** The number of log entries that the member has not applied yet. Undefined if it does not respond. */
 export function lag({ members }: ClusterView, { status }: MemberView): number | undefined {
   if (status === undefined) return undefined;

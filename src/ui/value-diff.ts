@@ -1,9 +1,12 @@
 /** Compares two values line by line. */
-import { escaped, prettyJson, utf8 } from './bytes.ts';
+import { diffArrays } from 'diff';
+import { keyText, safeText } from '#core/base/key-text.ts';
+import { utf8Decode } from '#core/base/utf8.ts';
 import { isPacked } from './kubernetes.ts';
+import { prettyJson } from './value-text.ts';
 
-/** Bounds the time and the memory of a comparison. Beyond it, the differing part is shown as replaced. */
-const CELLS_MAX = 4_000_000;
+/** Bounds the time of a comparison. With more changed lines, the whole value is shown as replaced. */
+const EDITS_MAX = 2000;
 const CONTEXT_LINES = 3;
 
 export interface DiffLine {
@@ -23,14 +26,12 @@ export function diffValues(before: Uint8Array, after: Uint8Array): DiffLine[] {
 }
 
 function linesOf(value: Uint8Array, indents: boolean): string[] {
-  const text = isPacked(value) || value.length === 0 ? undefined : utf8(value);
+  const text = isPacked(value) || value.length === 0 ? undefined : utf8Decode(value);
   if (text === undefined) return binaryLines(value);
-  const encoder = new TextEncoder();
   // Invisible characters are escaped, so that a change of them shows.
-  const visible = (part: string): string => escaped(encoder.encode(part));
   return ((indents ? prettyJson(text) : undefined) ?? text)
     .split('\n')
-    .map((line) => line.replaceAll(/[^\t]+/g, visible));
+    .map((line) => line.replaceAll(/[^\t]+/g, safeText));
 }
 
 /** A line ends after each printable run, such as a string in protobuf. In a hex dump, one insertion would shift all rows. */
@@ -39,43 +40,16 @@ function binaryLines(value: Uint8Array): string[] {
   const lines: string[] = [];
   for (let start = 0, end = 1; end <= value.length; end++) {
     if (end < value.length && (!isPrintable(value[end - 1]) || isPrintable(value[end]))) continue;
-    lines.push(escaped(value.subarray(start, end)));
+    lines.push(keyText(value.subarray(start, end)));
     start = end;
   }
   return lines;
 }
 
-export function diffLines(before: readonly string[], after: readonly string[]): DiffLine[] {
-  const shorter = Math.min(before.length, after.length);
-  let [head, tail] = [0, 0];
-  while (head < shorter && before[head] === after[head]) head++;
-  while (head + tail < shorter && before.at(-1 - tail) === after.at(-1 - tail)) tail++;
-  return [
-    ...marked('same', before.slice(0, head)),
-    ...align(before.slice(head, before.length - tail), after.slice(head, after.length - tail)),
-    ...marked('same', before.slice(before.length - tail)),
-  ];
-}
-
-/** Keeps the longest common subsequence. */
-function align(a: readonly string[], b: readonly string[]): DiffLine[] {
-  const width = b.length + 1;
-  if ((a.length + 1) * width > CELLS_MAX) return [...marked('removed', a), ...marked('added', b)];
-  const lengths = new Uint16Array((a.length + 1) * width);
-  const common = (i: number, j: number): number => lengths[i * width + j] ?? 0;
-  for (let i = a.length - 1; i >= 0; i--) {
-    for (let j = b.length - 1; j >= 0; j--)
-      lengths[i * width + j] = a[i] === b[j] ? common(i + 1, j + 1) + 1 : Math.max(common(i + 1, j), common(i, j + 1));
-  }
-  const lines: DiffLine[] = [];
-  let [i, j] = [0, 0];
-  while (i < a.length && j < b.length) {
-    const kind = a[i] === b[j] ? 'same' : common(i + 1, j) >= common(i, j + 1) ? 'removed' : 'added';
-    lines.push({ kind, text: (kind === 'added' ? b[j] : a[i]) ?? '' });
-    if (kind !== 'added') i++;
-    if (kind !== 'removed') j++;
-  }
-  return [...lines, ...marked('removed', a.slice(i)), ...marked('added', b.slice(j))];
+export function diffLines(before: string[], after: string[]): DiffLine[] {
+  const changes = diffArrays(before, after, { maxEditLength: EDITS_MAX });
+  if (changes === undefined) return [...marked('removed', before), ...marked('added', after)];
+  return changes.flatMap(({ added, removed, value }) => marked(added ? 'added' : removed ? 'removed' : 'same', value));
 }
 
 function marked(kind: DiffLine['kind'], texts: readonly string[]): DiffLine[] {

@@ -24,7 +24,9 @@ export function expectCompleteSbom(dir: string): Component[] {
     sources.filter((source) => source !== INLINED).flatMap((source) => PACKAGE_DIR.exec(source) ?? []),
   );
   expect(bundledDirs.size).toBeGreaterThan(80);
-  const bundled = [...bundledDirs, 'node_modules/uplot'].map((each) => packageAt(REPO, each));
+  const bundled = [...bundledDirs, 'node_modules/diff', 'node_modules/preact', 'node_modules/uplot'].map((each) =>
+    packageAt(REPO, each),
+  );
   const binaries = globSync('**/*.node', { cwd: dir }).map((file) =>
     file.includes('.file-lock.') ? packageAt(REPO, 'node_modules/fs-native-extensions') : packageAt(dir, file, '..'),
   );

@@ -1,5 +1,5 @@
 /** The dashboard's pages in a real browser. */
-import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Locator, Page, Request } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
 import { BROWSER, launchBrowser } from './browser.ts';
 import { lacks } from './needs.ts';
@@ -7,8 +7,11 @@ import { lacks } from './needs.ts';
 /** Allows for a few of the page's polls on a machine that is busy with other tests. */
 export const SOON = { timeout: 30_000 };
 
+/** The browser itself logs each request that fails. */
+export const FAILED_REQUEST = /^Failed to load resource/;
+
 let browser: Browser;
-let opened: { readonly page: Page; readonly complaints: string[] }[] = [];
+let opened: { readonly page: Page; readonly complaints: string[]; readonly ignored: RegExp[] }[] = [];
 
 /** Runs a browser for the tests of the calling file. */
 export function withBrowser(): void {
@@ -19,7 +22,9 @@ export function withBrowser(): void {
 
   // In every test, no page may log an error, including violations of its content security policy.
   afterEach(async () => {
-    const complaints = opened.flatMap((one) => one.complaints);
+    const complaints = opened.flatMap((one) =>
+      one.complaints.filter((text) => !one.ignored.some((pattern) => pattern.test(text))),
+    );
     await Promise.all(opened.map(({ page }) => page.context().close()));
     opened = [];
     expect(complaints).toEqual([]);
@@ -39,7 +44,7 @@ export async function open(url: string, options: BrowserContextOptions = {}): Pr
     complaints.push(`dialog ${dialog.message()}`);
     void dialog.dismiss();
   });
-  opened.push({ page, complaints });
+  opened.push({ page, complaints, ignored: [] });
   await page.goto(url);
   return page;
 }
@@ -49,16 +54,41 @@ export async function leavePages(): Promise<void> {
   await Promise.all(opened.map(({ page }) => page.goto('about:blank')));
 }
 
-/** Ignores the page's errors that match the pattern. */
+/** Ignores the page's errors that match the pattern, from now on too. There must have been one. */
 export function ignoreErrors(page: Page, pattern: RegExp): void {
-  const complaints = opened.find((other) => other.page === page)?.complaints ?? [];
-  const rest = complaints.filter((complaint) => !pattern.test(complaint));
-  expect(rest.length).toBeLessThan(complaints.length);
-  complaints.splice(0, complaints.length, ...rest);
+  const { complaints, ignored } = opened.find((other) => other.page === page)!;
+  expect(complaints).toContainEqual(expect.stringMatching(pattern));
+  ignored.push(pattern);
+}
+
+export function region(page: Page, name: string): Locator {
+  return page.getByRole('region', { name, exact: true });
 }
 
 export function rows(page: Page, place: string): Locator {
-  return page.getByRole('region', { name: place, exact: true }).locator('tbody tr');
+  return region(page, place).locator('tbody tr');
+}
+
+export function press(page: Page, name: string): Promise<void> {
+  return page.getByRole('button', { name, exact: true }).click();
+}
+
+export function follow(page: Page, name: string): Promise<void> {
+  return page.getByRole('link', { name, exact: true }).click();
+}
+
+/** Waits for the texts of all elements that `locator` matches. */
+export async function expectTexts(locator: Locator, expected: readonly string[]): Promise<void> {
+  await expect.poll(() => locator.allTextContents(), SOON).toEqual(expected);
+}
+
+/** Records the page's watch streams that are open, and returns a function that counts them. */
+export function countWatches(page: Page): () => number {
+  const streams = new Set<Request>();
+  page.on('request', (request) => request.url().endsWith('/v3/watch') && streams.add(request));
+  page.on('requestfailed', (request) => streams.delete(request));
+  page.on('requestfinished', (request) => streams.delete(request));
+  return () => streams.size;
 }
 
 /** Waits for the text that `locator` shows. */

@@ -49,12 +49,15 @@ const LEVELS: Record<string, number> = {
 const PURE_LEVEL_MAX = 4;
 /** What the core may import, because the results depend only on the arguments. */
 const DETERMINISTIC: ReadonlySet<string> = new Set(['denque', 'lru-cache', 'node:zlib']);
-/** Runs in a browser: it shares with the server only the formats of what they exchange. */
+/** Runs in a browser: it shares with the server only the formats of what they exchange, and the notation of keys. */
 const BROWSER = 'ui';
-const BROWSER_PACKAGES: ReadonlySet<string> = new Set(['uplot']);
+const BROWSER_PACKAGES: ReadonlySet<string> = new Set(['diff', 'preact', 'preact/hooks', 'uplot']);
 const EXCHANGED = 'ui/cluster-view.ts';
 const SHARED_WITH_BROWSER: ReadonlySet<string> = new Set([
   'core/ports/usage-report.ts',
+  'core/base/bytes.ts',
+  'core/base/key-text.ts',
+  'core/base/utf8.ts',
   'core/base/metric-names.ts',
   'core/base/metrics-text.ts',
   'core/base/refusal-reports.ts',
@@ -94,7 +97,7 @@ function levelOf(path: string): number {
 
 function sourceFiles(): string[] {
   return readdirSync(SRC, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && entry.name.endsWith('.ts') && !entry.name.endsWith('.d.ts'))
+    .filter((entry) => entry.isFile() && /(?<!\.d)\.tsx?$/.test(entry.name))
     .map((entry) => relative(SRC, join(entry.parentPath, entry.name)));
 }
 
@@ -203,7 +206,7 @@ describe('layers', () => {
   });
 
   test('the layer check reports imports between browser and server code', () => {
-    expect(violation({ file: 'ui/x.ts', target: '#core/base/bytes.ts' })).toContain('runs in a browser');
+    expect(violation({ file: 'ui/x.ts', target: '#core/base/wire.ts' })).toContain('runs in a browser');
     expect(violation({ file: 'ui/x.ts', target: 'node:fs' })).toContain('runs in a browser');
     expect(violation({ file: 'ui/x.ts', target: './api.ts' })).toBeUndefined();
     expect(violation({ file: 'adapters/http/ui/x.ts', target: '../../../ui/api.ts' })).toContain('is for the server');

@@ -1,7 +1,9 @@
 /** Supplies the dashboard with this member's state and the status of the other members. Loaded on first request. */
 import type { LookupFunction } from 'node:net';
 import type { TlsEndpoint } from '#adapters/platform/tls/tls-endpoint.ts';
+import type { KeyInterval } from '#core/auth/key-interval.ts';
 import { concatBytes } from '#core/base/bytes.ts';
+import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import { QUORATE_VERSION } from '#adapters/config/version.ts';
 import { rangeOf } from '#core/apply/range-of.ts';
 import { decodeKeyValue, type KeyValue } from '#core/gen/mvccpb.ts';
@@ -96,6 +98,18 @@ class MemberSource implements ClusterSource {
 
   permit(token: string | undefined): Promise<void> {
     return this.#server.authenticator.requireUser({ ...SELF, token });
+  }
+
+  async readable(token: string | undefined): Promise<readonly KeyInterval[] | undefined> {
+    const { authenticator, auth } = this.#server;
+    const who = await authenticator.identify({ ...SELF, token });
+    try {
+      return auth.readableParts(who, Uint8Array.of(0), Uint8Array.of(0));
+    } catch (error) {
+      if (!(error instanceof EtcdError)) throw error;
+      // A JWT from before a change of the roles reads no keys, but still shows the overview.
+      return error.code === Code.PermissionDenied ? [] : undefined;
+    }
   }
 
   own(): OwnView {

@@ -1,18 +1,23 @@
 /** The dashboard in a real browser, in front of real members. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import type { BrowserContextOptions, Locator } from 'playwright-core';
 import { credentials } from '@grpc/grpc-js';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
 import { BROWSER } from '../../support/browser.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import {
   expectText,
+  expectTexts,
+  FAILED_REQUEST,
+  follow,
+  press,
+  region,
   ignoreErrors,
   leavePages,
   logIn,
@@ -23,10 +28,11 @@ import {
 } from '../../support/dashboard-page.ts';
 import { freePort } from '../../support/free-port.ts';
 import { http } from '../../support/http.ts';
-import { secretData, storedObject } from '../../support/kubernetes-values.ts';
-import { lacks } from '../../support/needs.ts';
+import { storedObject } from '../../support/kubernetes-values.ts';
+import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
+import { startReverseProxy } from '../../support/reverse-proxy.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 
@@ -64,7 +70,7 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a three-member cluster', () =>
     }
     await expectText(page.locator('[data-tile=Leader] strong'), leader.name);
     await expectText(page.locator('[data-tile=Memory]'), /\d MBof [\d.]+ [MGT]B/);
-    await expectText(page.locator('.health'), '3 of 3 members answer');
+    await expectText(page.locator('.health'), '3 of 3 members up');
 
     const chart = page.getByRole('region', { name: 'Requests', exact: true });
     await chart.locator('canvas').waitFor();
@@ -82,181 +88,6 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a three-member cluster', () =>
     }
     await expectText(page.getByRole('region', { name: 'Disk latency' }).locator('.value').first(), /[mµ]s$/);
     await expectText(page.getByRole('region', { name: 'Waiting requests' }).locator('.value').first(), /^[\d.]+$/);
-  });
-
-  test('lists keys by prefix, in pages, at one revision', async () => {
-    const put = (key: string): Promise<unknown> => client.put({ key, value: 'x' });
-    await Promise.all(Array.from({ length: 120 }, (_, n) => put(`/page/${String(n).padStart(3, '0')}`)));
-    const page = await open(`${url}#/keys?prefix=${encodeURIComponent('/page/')}`);
-    const position = page.getByRole('region', { name: 'Keys' }).getByRole('status');
-    await expectText(position, /^1–50 of 120 at revision/);
-    // A later write must not affect the remaining pages.
-    await put('/page/055-new');
-    await page.getByRole('button', { name: 'Next' }).click();
-    await expectText(position, /^51–100 of 120/);
-    expect(await rows(page, 'Keys').first().locator('.key').textContent()).toBe('/page/050');
-    await page.getByRole('button', { name: 'Next' }).click();
-    await expectText(position, /^101–120 of 120/);
-    expect(await page.getByRole('button', { name: 'Next' }).isDisabled()).toBe(true);
-    await page.getByRole('button', { name: 'Previous' }).click();
-    await expectText(position, /^51–100 of 120/);
-    await page.getByLabel('Prefix').fill('/page/055');
-    await page.getByRole('button', { name: 'Show', exact: true }).click();
-    await expectText(position, /^1–2 of 2/);
-  });
-
-  test("shows a key's value and history, including versions from before it was deleted and recreated", async () => {
-    const { ID: lease } = await client.leaseGrant({ TTL: 600 });
-    const key = '/history/\u0000key';
-    for (const value of ['first life', 'of it']) await client.put({ key, value });
-    await client.deleteRange({ key });
-    for (const value of ['{"n":1}', 'two']) await client.put({ key, value });
-    await client.put({ key, value: '{"long":12345678901234567890}', lease });
-    const page = await open(`${url}#/keys?prefix=${encodeURIComponent('/history/')}`);
-    await page.getByRole('button', { name: '/history/\\x00key' }).click();
-    const detail = page.getByRole('region', { name: 'Key', exact: true });
-    await expectText(detail.locator('pre'), '{\n  "long": 12345678901234567890\n}');
-    await expectText(detail.locator('.facts:not(.object)'), /Version3.*left/);
-    const history = detail.locator('.history tr');
-    await expect
-      .poll(() => history.locator('.preview').allTextContents(), SOON)
-      .toEqual(['{"long":12345678901234567890}', 'two', '{"n":1}']);
-    await history.nth(1).getByRole('button').click();
-    await expectText(detail.locator('pre'), /^two$/);
-    await detail.getByRole('button', { name: 'Hex' }).click();
-    await expectText(detail.locator('pre'), /^00000000 {2}74 77 6f .*two$/);
-    await detail.getByRole('button', { name: 'Show earlier generations' }).click();
-    await expect
-      .poll(() => history.locator('.badge').allTextContents(), SOON)
-      .toEqual(['PUT', 'PUT', 'PUT', 'DELETE', 'PUT', 'PUT']);
-    await expectText(history.last().locator('.preview'), /^first life$/);
-  });
-
-  test('compares two revisions of a key, shows markup as text, and hides Secrets', async () => {
-    const markup = '<img src=x onerror=alert(1)></ins><script>alert(2)</script>';
-    for (const [replicas, note] of [
-      [1, 'plain'],
-      [2, 'plain'],
-      [2, markup],
-    ]) {
-      await client.put({ key: '/compared/app', value: JSON.stringify({ replicas, note }) });
-      await client.put({
-        key: '/compared/secret',
-        value: JSON.stringify({ apiVersion: 'v1', kind: 'Secret', data: note }),
-      });
-    }
-    const page = await open(`${url}#/keys?prefix=${encodeURIComponent('/compared/')}`);
-    const changes = page.locator('.changes');
-    const expectLines = (tag: string, lines: string[]) =>
-      expect.poll(() => changes.locator(tag).allTextContents(), SOON).toEqual(lines);
-    await page.getByRole('button', { name: '/compared/app' }).click();
-    await changes.getByText('Compare revisions').click();
-    await expectLines('ins', [`  "note": "${markup}"`]);
-    expect(await changes.locator('img, script').count()).toBe(0);
-    await changes.getByLabel('Compare from').selectOption({ index: 2 });
-    await expectLines('del', ['  "replicas": 1,', '  "note": "plain"']);
-    await page.locator('.history tr').nth(1).getByRole('button').click();
-    await expectLines('ins', ['  "replicas": 2,']);
-    await changes.getByLabel('Compare to').selectOption({ index: 2 });
-    await expectText(changes, /The values are equal/);
-
-    await page.getByRole('button', { name: '/compared/secret' }).click();
-    await expectText(page.locator('.history .preview').last(), /^Secret$/);
-    await changes.getByText('Compare revisions').click();
-    await expectText(changes, /Secret values are not compared\.$/);
-  });
-
-  test('shows watch events live, and limits the number of rows', async () => {
-    const page = await open(`${url}#/watch`);
-    const status = page.getByRole('region', { name: 'Events' }).getByRole('status');
-    await page.getByLabel('Key').first().fill('/live/');
-    await page.getByRole('button', { name: 'Start' }).click();
-    await expectText(status, /^Watching: 0 events/);
-    await client.put({ key: '/live/a', value: 'now' });
-    await client.put({ key: '/dead/a', value: 'not this' });
-    await client.deleteRange({ key: '/live/a' });
-    await expect.poll(() => rows(page, 'Events').count(), SOON).toBe(2);
-    expect(await rows(page, 'Events').first().locator('.badge').textContent()).toBe('DELETE');
-    expect(await rows(page, 'Events').last().textContent()).toContain('/live/a3 Bnow');
-    const puts = Array.from({ length: 300 }, (_, n) => client.put({ key: `/live/${n}`, value: 'x' }));
-    await Promise.all(puts);
-    await expectText(status, /^Watching: 302 events.*latest 200/);
-    await expect.poll(() => rows(page, 'Events').count(), SOON).toBe(200);
-    await page.getByRole('button', { name: 'Stop' }).click();
-    await expectText(status, /^Stopped after 302 events/);
-  });
-
-  test('describes Kubernetes objects, and never reveals the contents of a Secret', async () => {
-    const object = (kind: string, name: string, rest?: Buffer): Buffer => {
-      const labels = { app: '<i>web</i>' };
-      const annotations = { applied: 'hunter2' };
-      const createdSeconds = Date.now() / 1000 - 7300;
-      return storedObject({
-        apiVersion: 'v1',
-        kind,
-        name,
-        namespace: 'shop',
-        labels,
-        annotations,
-        createdSeconds,
-        rest,
-      });
-    };
-    await client.put({ key: '/registry/pods/shop/web-1', value: object('Pod', 'web-1') });
-    const secret = { key: '/registry/secrets/shop/db', value: object('Secret', 'db', secretData({ a: 'hunter2' })) };
-    await client.put(secret);
-    const page = await open(`${url}#/keys?prefix=${encodeURIComponent('/registry/')}&flat=1`);
-    const bodies: Promise<string>[] = [];
-    page.on('response', (response) => {
-      if (/range|objects/.test(response.url())) bodies.push(response.text());
-    });
-    await expect
-      .poll(() => rows(page, 'Keys').locator('.about').allTextContents(), SOON)
-      .toEqual(['Pod, 2 h 1 min old', 'Secret, 2 h 1 min old']);
-    const detail = page.getByRole('region', { name: 'Key', exact: true });
-    await page.getByRole('button', { name: '/web-1' }).click();
-    await expectText(
-      detail.locator('.object'),
-      /KindPod.*API versionv1.*Nameweb-1.*Namespaceshop.*Age2 h.*Labelsapp=<i>web<\/i>/,
-    );
-    await expectText(detail.locator('.history .preview'), 'v1 Pod');
-    expect(await detail.locator('pre').isVisible()).toBe(false);
-    await detail.getByRole('button', { name: 'Show the bytes' }).click();
-    await expectText(detail.locator('pre'), /^00000000 {2}6b 38 73 00/);
-
-    bodies.length = 0;
-    await page.getByRole('button', { name: '/registry/secrets/shop/db' }).click();
-    await expectText(detail.locator('.object'), /KindSecret.*Namedb/);
-    await expectText(detail.locator('.history .preview'), /^Secret$/);
-    expect(await detail.locator('pre, button:text("Show the bytes")').filter({ visible: true }).count()).toBe(0);
-    expect(bodies.length).toBeGreaterThan(1);
-    const received = (await Promise.all(bodies)).join();
-    expect(received).toContain('Secret');
-    for (const text of ['hunter2', secret.value.toString('base64').slice(20, 60)]) expect(received).not.toContain(text);
-
-    await page.goto(`${url}#/watch?key=${encodeURIComponent(secret.key)}`);
-    await expectText(page.getByRole('region', { name: 'Events' }).getByRole('status'), /^Watching: 0/);
-    await client.put(secret);
-    await expectText(rows(page, 'Events').first(), /dbSecret$/);
-  });
-
-  test('shows keys and values that contain HTML as plain text', async () => {
-    const markup = '<img src=x onerror="alert(1)">';
-    const script = '<script>document.title = "owned"</script>';
-    await client.put({ key: `/markup/${markup}`, value: `${script}${markup}` });
-    await client.put({ key: '/markup/x', value: JSON.stringify({ a: script }) });
-    const page = await open(`${url}#/keys?prefix=${encodeURIComponent('/markup/')}`);
-    await page.getByRole('button', { name: `/markup/${markup}` }).click();
-    const detail = page.getByRole('region', { name: 'Key', exact: true });
-    await expectText(detail.locator('pre'), script + markup);
-    expect(await detail.locator('h2').textContent()).toBe(`/markup/${markup}`);
-    await expectText(detail.locator('.history .preview'), script + markup);
-    await page.goto(`${url}#/watch?key=${encodeURIComponent(`/markup/${markup}`)}`);
-    await expectText(page.getByRole('region', { name: 'Events' }).getByRole('status'), /^Watching: 0/);
-    await client.put({ key: `/markup/${markup}`, value: script });
-    await expectText(rows(page, 'Events').first(), markup);
-    expect(await page.locator('main img, main script').count()).toBe(0);
-    expect(await page.title()).toBe('Watch · quorate');
   });
 
   test('its content security policy blocks page scripts from calling write endpoints, contacting other origins and setting innerHTML', async () => {
@@ -304,6 +135,35 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a three-member cluster', () =>
     await page.unrouteAll({ behavior: 'ignoreErrors' });
   });
 
+  test.for(['', '/stores/prod'])(
+    'works behind a reverse proxy at the path "%s/", and resumes a watch that it cuts',
+    async (prefix) => {
+      const proxy = await startReverseProxy(new URL(url).origin, prefix);
+      const key = `/proxied${prefix}`;
+      const page = await open(`${proxy.url}/ui`);
+      await expectText(page.locator('[data-tile=Memory]'), /\d MB/);
+      await page.goto(`${proxy.url}/ui/#/watch?key=${key}`);
+      await expectText(region(page, 'Events').getByRole('status'), /^Watching/);
+      proxy.fail(true);
+      await expectText(region(page, 'Events').getByRole('alert'), 'The server responded with HTTP status 502.');
+      await client.put({ key, value: 'through' });
+      proxy.fail(false);
+      await expectTexts(page.locator('.preview'), ['through']);
+      await page.goto(`${proxy.url}/ui/#/keys?key=${key}`);
+      await expectText(page.locator('pre'), 'through');
+      const write = `fetch('../v3/kv/put', { method: 'POST', body: '{"key":"Zm9v"}' }).then(() => 'sent', String)`;
+      expect(await page.evaluate(write)).toMatch(/^TypeError/);
+      ignoreErrors(page, /^Failed to load resource|Content Security Policy/);
+    },
+  );
+
+  test('names the header that a reverse proxy with a path prefix lacks', async () => {
+    const proxy = await startReverseProxy(new URL(url).origin, '/etcd', {});
+    const page = await open(`${proxy.url}/ui/`);
+    await expectText(page.locator('.banner'), 'X-Forwarded-Prefix');
+    ignoreErrors(page, /Content Security Policy/);
+  });
+
   test('shows a stopped member as down, and keeps updating the others', async () => {
     const [follower] = await cluster.followers();
     if (follower === undefined) throw new Error('no follower');
@@ -311,10 +171,48 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a three-member cluster', () =>
     await follower.server.kill();
     const row = rows(page, 'Members').filter({ hasText: follower.server.endpoint });
     await row.locator('.dot.bad').waitFor();
-    await expectText(row.locator('.trouble'), /ECONNREFUSED|no answer|connection|session/i);
-    await expectText(page.locator('.health'), '2 of 3 members answer');
+    await expectText(row.locator('.trouble'), /^its client URL refuses connections$/);
+    await expectText(page.locator('.health'), '2 of 3 members up');
     await expectText(row.locator('[data-label=Role]'), 'unreachable');
     await expectText(row.locator('[data-label="Round trip"]'), /^–$/);
+  });
+
+  test('says that the quorum is lost, and marks all figures as old when the serving member stops too', async () => {
+    const leader = await cluster.leader();
+    const page = await open(`${leader.server.clientUrl}/ui/`);
+    const own = rows(page, 'Members').filter({ hasText: leader.server.endpoint });
+    await own.locator('.dot.good').waitFor();
+    for (const { server } of cluster.running) if (server !== leader.server) await server.kill();
+    await expectText(page.locator('.alarms'), /^The quorum is lost: .* 1 of 3 voting members, and 2 are needed\./);
+    await expectText(page.locator('.health'), 'quorum lost');
+
+    await leader.server.kill();
+    await expectText(page.locator('.banner'), /^The server cannot be reached\. The figures are from \d\d:\d\d:\d\d\./);
+    await expectText(own.locator('[data-label=Role]'), /^was /);
+    expect(await page.locator('.dot:not(.unknown)').count()).toBe(0);
+    expect(await page.evaluate(`getComputedStyle(document.querySelector('.tiles')).filter`)).toBe('grayscale(1)');
+    ignoreErrors(page, FAILED_REQUEST);
+  });
+});
+
+describe.skipIf(lacks(BROWSER) || lacks(ETCD))('the dashboard of a cluster with an etcd member', () => {
+  test('shows that member as the leader, the keys written through it, and a learner', async () => {
+    const flagsOf = (kind: string): string[] => (kind === 'quorate' ? ['--enable-ui'] : []);
+    const cluster = await TestCluster.start(['quorate', 'etcd'], ['--strict-reconfig-check=false'], { flagsOf });
+    onTestFinished(() => cluster.stop());
+    const [quorate, etcd] = [cluster.members[0]!, cluster.members[1]!];
+    await cluster.moveLeader(etcd);
+    await etcd.client.put({ key: '/from/etcd', value: 'replicated' });
+    await etcd.client.memberAdd({ peerURLs: [await cluster.newPeerUrl()], isLearner: true });
+    const page = await open(`${quorate.server.clientUrl}/ui/`);
+    const row = rows(page, 'Members').filter({ hasText: etcd.server.endpoint });
+    await row.locator('.dot.good').waitFor();
+    await expectText(row.locator('[data-label=Role]'), 'leader');
+    await expectText(row.locator('[data-label=Release]'), /^etcd API 3\.\d+\.\d+/);
+    await expectText(row.locator('[data-label=Lag]'), /^0$/);
+    await expectText(rows(page, 'Members').filter({ hasText: 'not started' }).locator('[data-label=Role]'), 'learner');
+    await page.goto(`${quorate.server.clientUrl}/ui/#/keys?key=/from/etcd`);
+    await expectText(page.locator('pre'), 'replicated');
   });
 });
 
@@ -324,7 +222,7 @@ describe.skipIf(lacks(BROWSER))('the dashboard of two members with TLS, client c
   let url = '';
   let certificate: BrowserContextOptions = {};
   let client: RawClient;
-  let root: AuthClient;
+  let anonymous: AuthClient;
 
   beforeAll(async () => {
     const authority = await folder.authority('ours');
@@ -353,13 +251,11 @@ describe.skipIf(lacks(BROWSER))('the dashboard of two members with TLS, client c
     client = new RawClient(endpoint, {}, credentials.createSsl(Buffer.from(authority.cert), ...pair));
     await client.put({ key: '/mine/a', value: 'for ann' });
     await client.put({ key: '/secret/a', value: 'for nobody' });
-    const anonymous = new AuthClient(client);
+    anonymous = new AuthClient(client);
     await anonymous.addUser('root', 'rootpw');
     await anonymous.call('UserGrantRole', { user: 'root', role: 'root' });
     await anonymous.addUser('ann', 'annpw');
     await anonymous.give('ann', 'mine', { permType: 'READ', key: '/mine/', range_end: '/mine0' });
-    await anonymous.call('AuthEnable');
-    root = await anonymous.login('root', 'rootpw');
   });
   afterAll(async () => {
     client?.close();
@@ -367,52 +263,66 @@ describe.skipIf(lacks(BROWSER))('the dashboard of two members with TLS, client c
     folder.remove();
   });
 
-  const unauthorized = /status of 40[013]/;
-
-  test('lets users log in, shows what they may read, and explains what they may not', async () => {
-    const page = await open(url, certificate);
-    await page.getByLabel('User').fill('ann');
-    await page.getByLabel('Password').fill('wrong');
-    await page.getByRole('button', { name: 'Log in' }).click();
-    await expectText(page.getByRole('alert').last(), 'authentication failed, invalid user ID or password');
-    await page.getByLabel('Password').fill('annpw');
-    await page.getByRole('button', { name: 'Log in' }).click();
-    await expectText(page.locator('.user'), 'ann');
-    // The other member requires a client certificate and a user.
-    await expect.poll(() => rows(page, 'Members').locator('.dot.good').count(), SOON).toBe(2);
-
-    await page.getByRole('link', { name: 'Keys' }).click();
-    await page.getByLabel('Prefix').fill('/mine/');
-    await page.getByRole('button', { name: 'Show', exact: true }).click();
-    await page.getByRole('button', { name: '/mine/a' }).click();
-    await expectText(page.locator('pre'), 'for ann');
-    await page.getByLabel('Prefix').fill('/secret/');
-    await page.getByRole('button', { name: 'Show', exact: true }).click();
-    await expectText(page.getByRole('region', { name: 'Keys' }).getByRole('alert'), 'permission denied');
-    expect(await rows(page, 'Keys').count()).toBe(0);
-
-    await page.getByRole('link', { name: 'Usage' }).click();
-    await expectText(page.locator('.usage').getByRole('alert'), 'permission denied');
-    await page.getByLabel('Prefix', { exact: true }).fill('/mine/');
-    await page.getByRole('button', { name: 'Show', exact: true }).click();
-    await expect.poll(() => rows(page, 'Prefixes').locator('a').allTextContents(), SOON).toEqual(['/mine/']);
-    expect(await page.locator('main').textContent()).not.toContain('/secret/');
-
-    expect(await page.evaluate('JSON.stringify([localStorage, sessionStorage, document.cookie])')).toBe('[{},{},""]');
-    await page.getByRole('button', { name: 'Log out' }).click();
-    await page.getByLabel('Password').waitFor();
-    // The browser itself logs each error response.
-    ignoreErrors(page, unauthorized);
+  test('needs a client certificate, and nothing more while authentication is off', async () => {
+    const page = await open(`${url}#/keys?key=/secret/a`, certificate);
+    await expectText(page.locator('pre'), 'for nobody');
+    await expectText(page.locator('.health'), '2 of 2 members up');
+    const stranger = await open('about:blank', { ignoreHTTPSErrors: true });
+    await expect(stranger.goto(url)).rejects.toThrow(/net::ERR_(BAD_SSL|SSL|CONNECTION|EMPTY|SOCKET)/);
   });
 
-  test('returns to the login page when the token is no longer valid', async () => {
-    await root.addUser('bob', 'bobpw');
-    const page = await open(url, certificate);
-    await logIn(page, 'bob');
-    await expect.poll(() => rows(page, 'Members').count(), SOON).toBe(2);
-    await root.call('UserDelete', { name: 'bob' });
-    await page.getByLabel('Password').waitFor();
-    ignoreErrors(page, unauthorized);
+  describe('with authentication', () => {
+    const unauthorized = /status of 40[013]/;
+    let root: AuthClient;
+
+    beforeAll(async () => {
+      await anonymous.call('AuthEnable');
+      root = await anonymous.login('root', 'rootpw');
+    });
+
+    test('lets users log in, and stores nothing in the browser', async () => {
+      const page = await open(url, certificate);
+      await page.getByLabel('User').fill('ann');
+      await page.getByLabel('Password').fill('wrong');
+      await page.getByRole('button', { name: 'Log in' }).click();
+      await expectText(page.getByRole('alert').last(), 'The user name or the password is wrong.');
+      await page.getByLabel('Password').fill('annpw');
+      await page.getByRole('button', { name: 'Log in' }).click();
+      await expectText(page.locator('.user'), 'ann');
+      // The other member requires a client certificate and a user.
+      await expect.poll(() => rows(page, 'Members').locator('.dot.good').count(), SOON).toBe(2);
+
+      await follow(page, 'Keys');
+      await follow(page, '/mine/a');
+      await expectText(page.locator('pre'), 'for ann');
+      await follow(page, 'Usage');
+      await expectTexts(rows(page, 'Prefixes').locator('a'), ['/mine/']);
+      expect(await page.locator('main').textContent()).not.toContain('/secret/');
+
+      expect(await page.evaluate('JSON.stringify([localStorage, sessionStorage, document.cookie])')).toBe('[{},{},""]');
+      await page.getByRole('button', { name: 'Log out' }).click();
+      await page.getByLabel('Password').waitFor();
+      // The browser itself logs each error response.
+      ignoreErrors(page, unauthorized);
+    });
+
+    test('returns to the login page when the token is no longer valid', async () => {
+      await root.addUser('bob', 'bobpw');
+      const page = await open(url, certificate);
+      await logIn(page, 'bob');
+      await expect.poll(() => rows(page, 'Members').count(), SOON).toBe(2);
+      await root.call('UserDelete', { name: 'bob' });
+      await expectText(page.locator('.login .message'), 'The login has expired. Log in again.');
+      ignoreErrors(page, unauthorized);
+    });
+
+    test('the login page says that the quorum is lost', async () => {
+      await servers[1]?.kill();
+      const page = await open(url, certificate);
+      await page.getByLabel('Password').waitFor();
+      await expectText(page.locator('.banner'), /^The quorum is lost: .* 1 of 2 voting members, and 2 are needed\./);
+      ignoreErrors(page, unauthorized);
+    });
   });
 });
 
@@ -446,7 +356,10 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a store that fills up', () => 
     await tree.getByRole('button', { name: 'Keys', exact: true }).click();
     await expect.poll(names, SOON).toEqual([widgets, '/registry/secrets/', markup]);
     await tree.getByRole('button', { name: `Prefixes in ${widgets}` }).click();
-    expect(await names()).toEqual([widgets, 'shop/', 'test/', '/registry/secrets/', markup]);
+    const expanded = [widgets, 'shop/', 'test/', '/registry/secrets/', markup];
+    await expect.poll(names, SOON).toEqual(expanded);
+    await page.reload();
+    await expect.poll(names, SOON).toEqual(expanded);
     expect(await tree.locator('[data-label=Keys]').allTextContents()).toEqual(['130', '120', '10', '2', '1']);
     await expectText(rows(page, 'Quotas'), /130 keys130 keysrejects new keys$/);
     await expectText(rows(page, 'Largest keys').first(), `${markup}k`);
@@ -455,11 +368,16 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a store that fills up', () => 
 
     const chart = page.getByRole('region', { name: 'Size', exact: true });
     const before = await picture(chart);
+    // The refresh moves this row, which must keep the focus.
+    await press(page, 'Size');
+    await expect.poll(names, SOON).toEqual([widgets, 'shop/', 'test/', markup, '/registry/secrets/']);
+    await tree.getByRole('link', { name: markup }).focus();
     await client.put({ key: `${markup}k`, value: 'x'.repeat(1024 ** 2) });
     await expectText(page.locator('.summary'), `Fastest growing: ${markup}`);
     await expectText(chart.locator('.entry', { hasText: markup }).locator('.value'), '1.05 MB');
     await expect.poll(() => picture(chart), SOON).not.toBe(before);
     await expectText(rows(page, 'Most updated keys'), `${markup}k`);
+    expect([(await names())[0], await page.locator(':focus').textContent()]).toEqual([markup, markup]);
     await tree.getByRole('link', { name: 'test/' }).click();
     await expectText(page.getByRole('region', { name: 'Keys' }).getByRole('status'), /^1–10 of 10 /);
   });
@@ -488,7 +406,7 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a store that fills up', () => 
     await expect
       .poll(() => rows(page, 'Keys').locator('.about').allTextContents(), SOON)
       .toEqual([encrypted, 'Compressed (gzip)']);
-    await page.getByRole('button', { name: '/shop/db' }).click();
+    await page.getByRole('link', { name: '/shop/db' }).click();
     await expectText(page.getByRole('region', { name: 'Key', exact: true }).locator('.object'), encrypted);
     await page.getByRole('navigation', { name: 'Folders' }).getByRole('link', { name: '/registry/' }).click();
     await expect.poll(() => rows(page, 'Keys').count(), SOON).toBe(2);
@@ -498,26 +416,66 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a store that fills up', () => 
 });
 
 describe.skipIf(lacks(BROWSER))('the dashboard of a member that writes a backup', () => {
-  test('lists the backup with its revision, and shows the free space of the quota', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'ui-backup-'));
+  test('lists the backup, counts one key in the singular, and warns while the backup fails or cannot be read', async () => {
+    const parent = mkdtempSync(join(tmpdir(), 'ui-backup-'));
+    const folder = join(parent, 'backup');
+    mkdirSync(folder);
     const backup = [`--backup-to=${pathToFileURL(folder).href}`, '--backup-interval=100ms'];
     const server = await startQuorate({ flags: ['--enable-ui', ...backup], readyTimeoutMs });
     const client = new RawClient(server.endpoint);
-    try {
-      await client.put({ key: 'a', value: 'b' });
-      const written = (): boolean =>
-        readdirSync(folder, { recursive: true }).some((name) => String(name).includes('snapshot-'));
-      await expect.poll(written, SOON).toBe(true);
-      const page = await open(`${server.clientUrl}/ui/`);
-      await expect.poll(() => rows(page, 'Backups').count(), SOON).toBe(1);
-      await expectText(page.getByRole('region', { name: 'Backups' }).getByRole('status'), /revision \d/);
-      await expectText(page.locator('[data-tile=Space]'), /\d [kM]?B[\d.]+ GB free of 2\.15 GB$/);
-    } finally {
-      await leavePages();
+    onTestFinished(async () => {
       client.close();
       await server.stop();
+      rmSync(parent, { recursive: true, force: true });
+    });
+    await client.put({ key: 'a', value: 'b' });
+    const written = (): boolean =>
+      readdirSync(folder, { recursive: true }).some((name) => String(name).includes('snapshot-'));
+    await expect.poll(written, SOON).toBe(true);
+    const page = await open(`${server.clientUrl}/ui/`);
+    await expect.poll(() => rows(page, 'Backups').count(), SOON).toBe(1);
+    await expectText(region(page, 'Backups').getByRole('status'), /revision \d/);
+    await expectText(page.locator('[data-tile=Space]'), /\d [kM]?B[\d.]+ GB free of 2\.15 GB$/);
+    await expectText(page.locator('[data-tile=Leader] small'), 'no change');
+    await follow(page, 'Usage');
+    await expectText(page.locator('.summary'), '1 key holds');
+
+    renameSync(folder, join(parent, 'moved'));
+    writeFileSync(folder, 'not a directory');
+    await client.put({ key: 'a', value: 'c' });
+    await expectText(page.locator('.alarms'), /The backup fails, and is \d+ s behind\./);
+    // A restart drops the member's cached listing.
+    await server.kill();
+    await server.restart();
+    await expectText(page.locator('.alarms'), 'The backup cannot be read.');
+    await follow(page, 'Overview');
+    await expectText(region(page, 'Backups').getByRole('status'), 'The backup cannot be read');
+    ignoreErrors(page, FAILED_REQUEST);
+  });
+
+  test("warns on a follower's page that the backup has stalled", async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'ui-backup-'));
+    const cluster = await TestCluster.start(['quorate', 'quorate'], ['--enable-ui']);
+    onTestFinished(async () => {
+      await cluster.stop();
       rmSync(folder, { recursive: true, force: true });
-    }
+    });
+    // Only the follower has a destination, so the leader writes no backup.
+    const [leader, follower] = [cluster.members[0]!, cluster.members[1]!];
+    await follower.server.kill();
+    await follower.server.restart([`--backup-to=${pathToFileURL(folder).href}`, '--backup-interval=100ms']);
+    await cluster.moveLeader(leader);
+    await leader.client.put({ key: 'a', value: 'b' });
+    const page = await open('about:blank');
+    await page.clock.install();
+    await page.goto(`${follower.server.clientUrl}/ui/`);
+    const bannerAfterPoll = async (): Promise<string | null> => {
+      await page.clock.fastForward(2000);
+      return page.locator('.alarms').textContent();
+    };
+    await expect
+      .poll(bannerAfterPoll, { timeout: 90_000, interval: 100 })
+      .toMatch(/The backup is at least .* behind\./);
   });
 });
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { bytes, count, duration, percent, seconds, short } from '../../../src/ui/format.ts';
+import { bytes, count, duration, parseCount, percent, seconds, short } from '../../../src/ui/format.ts';
 import { History } from '../../../src/ui/history.ts';
 
 describe('number formatting', () => {
@@ -51,6 +51,11 @@ describe('number formatting', () => {
   });
 });
 
+test('a typed number may have the commas that the page prints, and nothing else', () => {
+  expect(['', '7', ' 1,055 ', '12,000,000,034'].map((text) => parseCount(text))).toEqual([0, 7, 1055, 12_000_000_034]);
+  for (const text of ['-1', '1,5', '1.055', '1e3', '0x10', '9'.repeat(20)]) expect(parseCount(text)).toBeUndefined();
+});
+
 describe('the chart history', () => {
   test('keeps the last rows, with gaps where a figure is missing', () => {
     const history = new History(3);
@@ -60,7 +65,5 @@ describe('the chart history', () => {
       [3, 4, 5],
       [-3, null, -5],
     ]);
-    expect(history.length).toBe(3);
-    expect(history.latest).toEqual({ a: 5, b: -5 });
   });
 });

@@ -1,6 +1,7 @@
 import type { KeyValue } from '../../../src/ui/key-value.ts';
 import { describe, expect, test } from 'vitest';
-import { ApiError, type Api, type WatchBatch, type WatchEvent } from '../../../src/ui/api.ts';
+import type { Api, WatchBatch, WatchEvent } from '../../../src/ui/api.ts';
+import { ApiError } from '../../../src/ui/errors.ts';
 import { earlierGenerations, olderVersions } from '../../../src/ui/key-history.ts';
 
 const KEY = Uint8Array.of(7);
@@ -32,7 +33,7 @@ const EVENTS: readonly WatchEvent[] = [
 function store(compacted = 0): Pick<Api, 'range' | 'watch'> {
   return {
     range: async ({ revision = 0 }) => {
-      if (revision < compacted) throw new ApiError('etcdserver: mvcc: required revision has been compacted', 11);
+      if (revision < compacted) throw new ApiError('etcdserver: mvcc: required revision has been compacted');
       const last = EVENTS.findLast(({ kv }) => kv.modRevision <= revision);
       const kvs = last === undefined || last.type === 'DELETE' ? [] : [last.kv];
       return { revision: 40, kvs, more: false, count: kvs.length };
@@ -46,7 +47,7 @@ function store(compacted = 0): Pick<Api, 'range' | 'watch'> {
       }
       const events = EVENTS.filter(({ kv }) => kv.modRevision >= startRevision);
       for (const event of events) yield { ...batch, events: [event] };
-      await new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error('aborted'))));
+      await new Promise((_, reject) => signal?.addEventListener('abort', () => reject(new Error('aborted'))));
     },
   };
 }
@@ -81,7 +82,7 @@ describe('older versions of a key', () => {
   });
 
   test('propagate errors other than compaction', async () => {
-    const range = async (): Promise<never> => Promise.reject(new ApiError('etcdserver: permission denied', 7));
+    const range = async (): Promise<never> => Promise.reject(new ApiError('etcdserver: permission denied'));
     await expect(olderVersions({ range }, put(40, 4, 20), 10)).rejects.toThrow('permission denied');
   });
 });

@@ -1,8 +1,8 @@
 /** Collects the status of all reachable members, at most once per second however many dashboards are open. */
 import type { Clock } from '#core/ports/clock.ts';
-import type { ClusterView, MemberView } from '../../../ui/cluster-view.ts';
+import type { ClusterView, LostQuorum, MemberView } from '../../../ui/cluster-view.ts';
 import { messageOf } from '#core/base/thrown.ts';
-import type { ClusterSource, KnownMember } from './cluster-source.ts';
+import type { ClusterSource, KnownMember, OwnView } from './cluster-source.ts';
 
 export const CACHED_MS = 1000;
 const STATUS_TIMEOUT_MS = 1500;
@@ -10,6 +10,17 @@ const STATUS_TIMEOUT_MS = 1500;
 const MEMBERS_ASKED_MAX = 32;
 
 type Collected = Omit<ClusterView, 'gateway'>;
+
+export function lostQuorum({
+  leader,
+  members,
+  memberId,
+}: Pick<OwnView, 'leader' | 'members' | 'memberId'>): LostQuorum | undefined {
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  const reachable = voters.filter(({ id, connectedMs }) => id === memberId || connectedMs !== undefined).length;
+  const needed = Math.floor(voters.length / 2) + 1;
+  return leader === '0' && reachable < needed ? { reachable, voters: voters.length, needed } : undefined;
+}
 
 export class ClusterCollector {
   readonly #source: ClusterSource;

@@ -1,4 +1,5 @@
 /** The interface through which the dashboard's server side queries its member. */
+import type { KeyInterval } from '#core/auth/key-interval.ts';
 import type { AlarmView, BackupsView, MemberView, StatusView } from '../../../ui/cluster-view.ts';
 import type { UsageQuery, UsageReport } from '#core/ports/usage-report.ts';
 import type { KeySource } from './objects.ts';
@@ -24,6 +25,8 @@ export type KnownMember = Omit<MemberView, 'status' | 'error'>;
 export interface ClusterSource extends KeySource {
   /** Rejects with an EtcdError if `token` is not authorized to view the dashboard. */
   permit(token: string | undefined): Promise<void>;
+  /** The keys that `token` may read, in key order. undefined if it may read all. */
+  readable(token: string | undefined): Promise<readonly KeyInterval[] | undefined>;
   own(): OwnView;
   /** Rejects with an EtcdError if `token` may not read the keys in the query's scope. */
   usage(token: string | undefined, query: UsageQuery): Promise<UsageReport>;

@@ -6,9 +6,10 @@ import type { ClusterFailure, ClusterView, ObjectView } from '../../../ui/cluste
 import { usageQueryOf, type UsageReport } from '#core/ports/usage-report.ts';
 import { goJson, methodNotAllowed, movedTo, notFound, type HttpRequest, type HttpResponse } from '../http-message.ts';
 import { loadAssets, type UiAsset } from './assets.ts';
-import { ClusterCollector } from './cluster-collector.ts';
+import { ClusterCollector, lostQuorum } from './cluster-collector.ts';
 import type { ClusterSource } from './cluster-source.ts';
 import { readObjects } from './objects.ts';
+import { readableViews } from './readable.ts';
 
 const PAGE = 'index.html';
 const JSON_TYPE = 'application/json';
@@ -41,12 +42,13 @@ export class Dashboard {
   async handle(request: HttpRequest, gateway: boolean): Promise<HttpResponse> {
     if (request.method !== 'GET') return methodNotAllowed('GET');
     const { path } = request;
-    if (path === '/ui') return movedTo('/ui/', request);
+    // Relative, so that it keeps the path prefix of a reverse proxy.
+    if (path === '/ui') return movedTo('ui/', request);
     const name = path === '/ui/' ? PAGE : path.slice('/ui/'.length);
     if (name === 'api/cluster') return this.#cluster(request, gateway);
     // Expose object metadata and key names only at addresses where the gateway already makes keys readable.
-    if (name === 'api/objects' && gateway) return this.#objects(request, gateway);
-    if (name === 'api/usage' && gateway) return this.#usage(request, gateway);
+    if (name === 'api/objects' && gateway) return this.#objects(request);
+    if (name === 'api/usage' && gateway) return this.#usage(request);
     return this.#file(request, name);
   }
 
@@ -54,7 +56,7 @@ export class Dashboard {
     const file = this.#files.get(name);
     if (file === undefined) return notFound();
     const headers = {
-      ...securityHeaders(request.header('host')),
+      ...securityHeaders(request.header('host'), request.header('x-forwarded-prefix')),
       'Content-Type': file.type,
       'Cache-Control': 'no-cache',
       ETag: file.etag,
@@ -64,22 +66,25 @@ export class Dashboard {
   }
 
   #cluster(request: HttpRequest, gateway: boolean): Promise<HttpResponse> {
-    return apiResponse<ClusterView>(request, gateway, async (token) => ({
-      ...(await this.#collector.view(token)),
-      gateway,
-    }));
+    const view = async (token: string | undefined): Promise<ClusterView> => {
+      const collected = await this.#collector.view(token);
+      const parts = gateway ? await this.#source.readable(token) : undefined;
+      return { ...collected, gateway, lostQuorum: lostQuorum(collected), readable: parts && readableViews(parts) };
+    };
+    // A user who is not logged in learns only counts that /metrics shows too.
+    return apiResponse(request, view, () => ({ gateway, lostQuorum: lostQuorum(this.#source.own()) }));
   }
 
-  #objects(request: HttpRequest, gateway: boolean): Promise<HttpResponse> {
-    return apiResponse<ObjectView[]>(request, gateway, (token) => readObjects(this.#source, token, request.query));
+  #objects(request: HttpRequest): Promise<HttpResponse> {
+    return apiResponse<ObjectView[]>(request, (token) => readObjects(this.#source, token, request.query));
   }
 
-  #usage(request: HttpRequest, gateway: boolean): Promise<HttpResponse> {
+  #usage(request: HttpRequest): Promise<HttpResponse> {
     const fields = [...request.query].map(([name, text]) => [
       name,
       name === 'prefix' || name === 'sort' ? text : Number(text),
     ]);
-    return apiResponse<UsageReport>(request, gateway, (token) =>
+    return apiResponse<UsageReport>(request, (token) =>
       this.#source.usage(token, usageQueryOf(Object.fromEntries(fields))),
     );
   }
@@ -87,21 +92,21 @@ export class Dashboard {
 
 async function apiResponse<View extends object>(
   request: HttpRequest,
-  gateway: boolean,
   view: (token: string | undefined) => Promise<View>,
+  context = (): Omit<ClusterFailure, 'error'> => ({ gateway: true }),
 ): Promise<HttpResponse> {
   try {
     return json(request, 200, await view(request.header('authorization')));
   } catch (error) {
     if (!(error instanceof EtcdError)) throw error;
-    const failure: ClusterFailure = { error: error.message, gateway };
+    const failure: ClusterFailure = { error: error.message, ...context() };
     return json(request, error.reason === undefined ? 400 : 401, failure);
   }
 }
 
 function json(request: HttpRequest, status: number, value: object): HttpResponse {
   const headers = {
-    ...securityHeaders(request.header('host')),
+    ...securityHeaders(request.header('host'), request.header('x-forwarded-prefix')),
     'Content-Type': JSON_TYPE,
     'Cache-Control': 'no-store',
   };
@@ -119,15 +124,17 @@ const READ_ONLY_PATHS = [
 ];
 /** Hosts that a Content Security Policy can name. IPv6 addresses, for example, cannot be named. */
 const NAMEABLE_HOST = /^[a-z0-9.-]+(:\d+)?$/i;
+const NAMEABLE_PREFIX = /^(\/[\w.~%:@+-]+)*\/?$/;
 
 /**
  * The Content Security Policy limits the page to its own files and READ_ONLY_PATHS. Even an injected script could not
  * load from or send to another origin, or write to this server. If the host cannot be named in a policy, the page is
- * limited only to its own origin.
+ * limited only to its own origin. `prefix` is the path under which a reverse proxy serves the member.
  */
-export function securityHeaders(host: string | undefined): Record<string, string> {
+export function securityHeaders(host: string | undefined, prefix = ''): Record<string, string> {
   const isNameable = host !== undefined && NAMEABLE_HOST.test(host);
-  const connect = isNameable ? READ_ONLY_PATHS.map((path) => `${host}${path}`).join(' ') : "'self'";
+  const base = NAMEABLE_PREFIX.test(prefix) ? prefix.replace(/\/$/, '') : '';
+  const connect = isNameable ? READ_ONLY_PATHS.map((path) => `${host}${base}${path}`).join(' ') : "'self'";
   const policy = {
     'default-src': "'none'",
     'script-src': "'self'",

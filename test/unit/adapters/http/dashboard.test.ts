@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import type { KeyInterval } from '#core/auth/key-interval.ts';
 import { compareBytes, equalBytes } from '#core/base/bytes.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
 import type { KeyValue } from '#core/gen/mvccpb.ts';
@@ -46,13 +47,19 @@ class Source implements ClusterSource {
   readonly asked: string[] = [];
   kvs: KeyValue[] = [];
   token: string | undefined;
+  parts: KeyInterval[] | undefined;
+  view = OWN;
 
   async permit(token: string | undefined): Promise<void> {
     if (token !== this.token) throw etcdError(token === undefined ? 'UserEmpty' : 'InvalidAuthToken');
   }
 
+  async readable(): Promise<KeyInterval[] | undefined> {
+    return this.parts;
+  }
+
   own(): OwnView {
-    return OWN;
+    return this.view;
   }
 
   async usage(token: string | undefined, query: UsageQuery): Promise<UsageReport> {
@@ -137,7 +144,7 @@ describe('the dashboard', () => {
 
   test('redirects /ui, returns 404 for unknown paths, and rejects write methods', async () => {
     const { fetchPath } = await rig();
-    expect(await fetchPath('/ui')).toMatchObject({ status: 307, headers: { Location: '/ui/' } });
+    expect(await fetchPath('/ui')).toMatchObject({ status: 307, headers: { Location: 'ui/' } });
     for (const path of ['/ui/nothing', '/ui/../metrics', '/ui/api/', '/ui/__proto__', '/ui/constructor']) {
       expect(await fetchPath(path)).toMatchObject({ status: 404 });
     }
@@ -154,6 +161,29 @@ describe('the dashboard', () => {
       { id: 'b', status: { appliedIndex: 5 } },
       { id: 'c', error: 'connect ECONNREFUSED' },
     ]);
+  });
+
+  test("offers a user's readable prefixes and keys, only where keys are served, and not from the cache", async () => {
+    const { source, cluster, fetchPath } = await rig();
+    expect((await cluster()).readable).toBeUndefined();
+    const part = (begin: string, end: string): KeyInterval => ({ begin: Buffer.from(begin), end: Buffer.from(end) });
+    source.parts = [part('/a/', '/a0'), part('/key', '/key\0'), part('/t1', '/t3')];
+    const offered = (await cluster()).readable?.map(({ key, isPrefix }) => (isPrefix ? `${key}*` : key));
+    expect(offered).toEqual(['/a/*', '/key', '/t1*', '/t2*']);
+    expect((await fetchPath('/ui/api/cluster', {}, 'GET', false)).body).not.toContain('readable');
+  });
+
+  test('reports a lost quorum, but not an election, and does not count learners', async () => {
+    const { source, clock, cluster } = await rig();
+    const lostWith = async (second: object) => {
+      const members = OWN.members.map((member) => (member.id === 'b' ? { ...member, ...second } : member));
+      source.view = { ...OWN, leader: '0', members };
+      clock.advance(CACHED_MS);
+      return (await cluster()).lostQuorum;
+    };
+    expect(await lostWith({})).toEqual({ reachable: 1, voters: 3, needed: 2 });
+    expect(await lostWith({ connectedMs: 5 })).toBeUndefined();
+    expect(await lostWith({ connectedMs: 5, isLearner: true })).toEqual({ reachable: 1, voters: 2, needed: 2 });
   });
 
   test('queries the members at most once per second, however many clients poll', async () => {
@@ -204,9 +234,9 @@ describe('the dashboard', () => {
 });
 
 describe('the Content-Security-Policy', () => {
-  const directives = (host: string | undefined): Map<string, string> =>
+  const directives = (host: string | undefined, prefix?: string): Map<string, string> =>
     new Map(
-      (securityHeaders(host)['Content-Security-Policy'] ?? '').split('; ').map((directive) => {
+      (securityHeaders(host, prefix)['Content-Security-Policy'] ?? '').split('; ').map((directive) => {
         const [name = '', ...values] = directive.split(' ');
         return [name, values.join(' ')];
       }),
@@ -225,6 +255,15 @@ describe('the Content-Security-Policy', () => {
       'etcd.example:2379/v3/lease/timetolive',
       'etcd.example:2379/v3/auth/authenticate',
     ]);
+  });
+
+  test.each([
+    ['/a/b/', 'h/a/b/metrics'],
+    ['/', 'h/metrics'],
+    ['/a; script-src *', 'h/metrics'],
+    ['.example', 'h/metrics'],
+  ])("follows a proxy's path prefix %s only if it is a plain path", (prefix, first) => {
+    expect(directives('h', prefix).get('connect-src')?.split(' ')[0]).toBe(first);
   });
 
   test.each([[undefined], ['[::1]:2379'], ["x; script-src 'unsafe-inline'"], ['a b'], ['']])(
