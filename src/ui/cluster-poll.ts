@@ -35,7 +35,11 @@ export function useCluster(): ClusterState {
   useTask(
     async (api) => {
       await api.pause(STALE_MS);
-      setState((old) => ({ ...old, isStale: true, problem: old.problem || 'The server is slow to respond.' }));
+      setState((old) => ({
+        ...old,
+        isStale: true,
+        problem: old.problem || 'There is no recent response from the server.',
+      }));
     },
     [state.latest],
   );

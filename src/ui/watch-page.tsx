@@ -34,7 +34,12 @@ export function WatchPage({ params, readable }: PageProps): VNode {
   const isRunning = log !== undefined && stopped === undefined;
   useTask(
     async (api) => {
-      if (isRunning) await log.follow(api, () => amend(href('watch', { ...params, since: log.start })));
+      const { hash } = location;
+      const noteStart = (): void => {
+        // A link changes the address a moment before the view follows.
+        if (location.hash === hash) amend(href('watch', { ...params, since: log?.start }));
+      };
+      if (isRunning) await log.follow(api, noteStart);
     },
     [log, isRunning, attempts],
   );

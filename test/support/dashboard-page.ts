@@ -7,10 +7,14 @@ import { lacks } from './needs.ts';
 /** Allows for a few of the page's polls on a machine that is busy with other tests. */
 export const SOON = { timeout: 30_000 };
 
+const DESKTOP = { width: 1280, height: 900 };
+
 /** The browser itself logs each request that fails. */
 export const FAILED_REQUEST = /^Failed to load resource/;
 
 let browser: Browser;
+/** Serves the first plain open() of each test, because a new context costs more than most tests do. */
+let shared: Page | undefined;
 let opened: { readonly page: Page; readonly complaints: string[]; readonly ignored: RegExp[] }[] = [];
 
 /** Runs a browser for the tests of the calling file. */
@@ -25,16 +29,25 @@ export function withBrowser(): void {
     const complaints = opened.flatMap((one) =>
       one.complaints.filter((text) => !one.ignored.some((pattern) => pattern.test(text))),
     );
-    await Promise.all(opened.map(({ page }) => page.context().close()));
+    await Promise.all(opened.map(({ page }) => (page === shared ? reset(page) : page.context().close())));
     opened = [];
     expect(complaints).toEqual([]);
   });
 }
 
-export async function open(url: string, options: BrowserContextOptions = {}): Promise<Page> {
-  const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, ...options });
-  context.setDefaultTimeout(SOON.timeout);
-  const page = await context.newPage();
+async function reset(page: Page): Promise<void> {
+  await page.removeAllListeners(undefined, { behavior: 'ignoreErrors' });
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
+  await page.goto('about:blank');
+  await page.setViewportSize(DESKTOP);
+}
+
+/** With `options`, the page gets a context of its own. */
+export async function open(url: string, options?: BrowserContextOptions): Promise<Page> {
+  const isShared = options === undefined && opened.length === 0;
+  const page = (isShared && shared) || (await browser.newPage({ viewport: DESKTOP, ...options }));
+  if (isShared) shared = page;
+  page.setDefaultTimeout(SOON.timeout);
   const complaints: string[] = [];
   page.on('console', (message) => {
     if (['error', 'warning'].includes(message.type())) complaints.push(message.text());

@@ -26,8 +26,6 @@ import type { ServerProcess } from '../../support/server-process.ts';
 withBundleForFile();
 withBrowser();
 
-const PHONE = { viewport: { width: 390, height: 800 } };
-
 let server: ServerProcess;
 let client: RawClient;
 let url = '';
@@ -362,7 +360,8 @@ describe.skipIf(lacks(BROWSER))('the Keys page', () => {
   });
 
   test("at 390 pixels, shows an opened key on the first screen, and an event's value at full width", async () => {
-    const page = await open(`${url}#/keys?prefix=/many/keys/`, PHONE);
+    const page = await open(`${url}#/keys?prefix=/many/keys/`);
+    await page.setViewportSize({ width: 390, height: 800 });
     await follow(page, '/many/keys/040');
     const box = await page.locator('pre').boundingBox();
     expect(box?.y).toBeGreaterThan(0);

@@ -203,7 +203,10 @@ describe.skipIf(lacks(BROWSER) || lacks(ETCD))('the dashboard of a cluster with 
     const [quorate, etcd] = [cluster.members[0]!, cluster.members[1]!];
     await cluster.moveLeader(etcd);
     await etcd.client.put({ key: '/from/etcd', value: 'replicated' });
-    await etcd.client.memberAdd({ peerURLs: [await cluster.newPeerUrl()], isLearner: true });
+    await etcd.client.unary('etcdserverpb.Cluster', 'MemberAdd', {
+      peerURLs: [await cluster.newPeerUrl()],
+      isLearner: true,
+    });
     const page = await open(`${quorate.server.clientUrl}/ui/`);
     const row = rows(page, 'Members').filter({ hasText: etcd.server.endpoint });
     await row.locator('.dot.good').waitFor();
@@ -453,7 +456,7 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a member that writes a backup'
     ignoreErrors(page, FAILED_REQUEST);
   });
 
-  test("warns on a follower's page that the backup has stalled", async () => {
+  test("warns on a follower's page that the backup has stalled, and marks the figures as old when that member hangs", async () => {
     const folder = mkdtempSync(join(tmpdir(), 'ui-backup-'));
     const cluster = await TestCluster.start(['quorate', 'quorate'], ['--enable-ui']);
     onTestFinished(async () => {
@@ -466,7 +469,7 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a member that writes a backup'
     await follower.server.restart([`--backup-to=${pathToFileURL(folder).href}`, '--backup-interval=100ms']);
     await cluster.moveLeader(leader);
     await leader.client.put({ key: 'a', value: 'b' });
-    const page = await open('about:blank');
+    const page = await open('about:blank', {});
     await page.clock.install();
     await page.goto(`${follower.server.clientUrl}/ui/`);
     const bannerAfterPoll = async (): Promise<string | null> => {
@@ -476,6 +479,10 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a member that writes a backup'
     await expect
       .poll(bannerAfterPoll, { timeout: 90_000, interval: 100 })
       .toMatch(/The backup is at least .* behind\./);
+    follower.server.signal('SIGSTOP');
+    const healthAfterPoll = () => bannerAfterPoll().then(() => page.locator('.health').textContent());
+    await expect.poll(healthAfterPoll, SOON).toBe('no response');
+    expect(await page.locator('.overview.stale').count()).toBe(1);
   });
 });
 
