@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { pipeline } from 'node:stream';
 import { onTestFinished } from 'vitest';
 
 export interface ReverseProxy {
@@ -27,8 +26,9 @@ export async function startReverseProxy(
     }
     const options = { method, headers: { ...headers, ...added }, agent: false };
     const outgoing = request(target + url.slice(prefix.length), options, (result) =>
-      pipeline(result, response.writeHead(result.statusCode ?? 502, result.headers), () => {}),
+      result.pipe(response.writeHead(result.statusCode ?? 502, result.headers)),
     );
+    response.on('close', () => outgoing.destroy());
     incoming.pipe(outgoing.on('error', () => response.destroy()));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
