@@ -37,6 +37,7 @@ const EXTENDED = [
   'integration/etcd/to-etcd',
   'integration/kubeadm/one-node',
   'integration/kubeadm/three-nodes',
+  'integration/observability/ui-deployments',
   'integration/releases/format-upgrade',
   'integration/releases/upgrade',
   'integration/storage/damaged-data',
