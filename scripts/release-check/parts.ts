@@ -7,7 +7,7 @@ import { HAPROXY } from '../../test/faults/memory/routes.ts';
 import { powerCutsUnavailable } from '../../test/faults/power/loop-disk.ts';
 import { NAMESPACES } from '../../test/operator/campaign.ts';
 import { faultyDisksUnavailable } from '../../test/support/faulty-disk.ts';
-import { releaseCommit } from '../../test/support/released-quorate.ts';
+import { PREVIOUS, releaseCommit } from '../../test/support/released-quorate.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -144,11 +144,10 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'memory',
-    summary: '60 rounds of the memory campaign on a new seed, with etcd, 0.5.0 and 0.6.0 as controls',
+    summary: '60 rounds of the memory campaign on a new seed, with etcd and the previous release as controls',
     script: ['test', 'test/faults/memory.long.test.ts'],
     env: { MEMORY_ROUNDS: '60' },
-    missing: (env) =>
-      etcd(env) ?? memoryLimitsUnavailable() ?? HAPROXY() ?? releaseCommit('0.5.0')() ?? releaseCommit('0.6.0')(),
+    missing: (env) => etcd(env) ?? memoryLimitsUnavailable() ?? HAPROXY() ?? releaseCommit(PREVIOUS)(),
   },
   {
     name: 'power-cuts',

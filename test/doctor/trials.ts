@@ -147,7 +147,6 @@ export class Trials {
     }
   }
 
-  /** The doctor of 0.3.0 has no check `restart`, so its claim is that of `certificates`. */
   #isRestartable(member: Member): boolean {
     const findings = RESTART_CHECKS.flatMap((check) => this.#findings(check, member));
     return (

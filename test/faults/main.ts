@@ -4,7 +4,7 @@ import { faultyDisksUnavailable } from '../support/faulty-disk.ts';
 import { withBundle } from '../support/quorate-process.ts';
 import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import { exitOnSignals, oneOf } from '../support/rounds.ts';
-import { ALL_RELEASES } from '../support/released-quorate.ts';
+import { PEER_RELEASES } from '../support/released-quorate.ts';
 import { STORES } from './accidents/destination.ts';
 import { AccidentFaults } from './accidents/round.ts';
 import { runCampaign, type FaultType } from './campaign.ts';
@@ -46,7 +46,7 @@ const args = yargs(process.argv.slice(2))
     megabytes: { type: 'number', default: 200, describe: 'operators: the size of the data' },
     steps: { type: 'number', default: 4, describe: 'operators: steps per round' },
     store: { choices: STORES, default: 'folder' as const, describe: "accidents: the backup's destination" },
-    release: { choices: ALL_RELEASES, string: true, describe: 'accidents: run this release instead' },
+    release: { choices: PEER_RELEASES, string: true, describe: 'accidents: run this release instead' },
     'memory-mib': { type: 'number', describe: "memory: each member's limit" },
     seconds: { type: 'number', default: 20, describe: 'memory: how long the loads run' },
     expect: { choices: EXPECTATIONS, default: 'parity' as const, describe: 'memory: what a round must show' },

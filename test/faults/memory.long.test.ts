@@ -59,7 +59,6 @@ test('members with 256 MiB read a WAL of 300 MB at their start', { timeout: 300_
   });
 });
 
-/** 0.5.0 fails each of these. */
 const FITTING: readonly (readonly [number, string])[] = [
   [512, 'huge-list'],
   [512, 'gateway-list'],

@@ -1,6 +1,6 @@
 /** What the chart does with the objects of an installed release: Helm on a real control plane with simulated nodes. */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempDisposableSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -9,7 +9,7 @@ import { findBinaries, missingIn } from './compliance/control-plane/binaries.ts'
 import { ControlPlane } from './compliance/control-plane/control-plane.ts';
 import { lacks, program } from '../support/needs.ts';
 import { CHART, writeParentChart } from '../support/parent-chart.ts';
-import { releaseCommit, releasedTree } from '../support/released-quorate.ts';
+import { releaseCommit, releasedChart, releasedTree } from '../support/released-quorate.ts';
 
 const WITHOUT_VOLUME = '--set=members=1,persistence.enabled=false,backup.url=file:///backup';
 const OPEN = '--set=networkPolicy.clients=anyone';
@@ -177,7 +177,8 @@ describe.skipIf(
   });
 
   test.skipIf(lacks(releaseCommit('0.4.0')))('an upgrade from 0.4.0 keeps the volume size and the quota', async () => {
-    await helm('install', 'earlier', join(await releasedTree('0.4.0'), 'deploy/helm/quorate'));
+    using dir = mkdtempDisposableSync(join(tmpdir(), 'released-chart-'));
+    await helm('install', 'earlier', await releasedChart('0.4.0', dir.path));
     for (const flag of ['--reuse-values', '--reset-values']) {
       await helm('upgrade', 'earlier', CHART, flag);
       expect(await storageOf('earlier')).toEqual(['20Gi', '8589934592']);

@@ -40,6 +40,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     core('raft-state', "'./rejoining.ts'", OLD_RULES),
     core('raft', 'campaign, onVoteRequest,', 'campaign,'),
     core('raft', 'import { admitsLeader,', `import { admitsLeader, onVoteRequest } from ${OLD_RULES}; import {`),
+    core('elections', 'import { NONE }', `import { pendingVoters } from ${OLD_RULES}; import { NONE }`),
+    core(
+      'elections',
+      '// See learnChange().\n    message.commit',
+      'message.entries = pendingVoters(state); message.commit',
+    ),
     core('elections', 'if (!granted && state.rejoining !== undefined)', 'if (false)'),
     NO_COMMIT_LIMIT,
     NO_REQUIRED_VOTERS,

@@ -1,5 +1,5 @@
 /** The rejoining rules of release 0.4.0, as a planted bug. They replace core/raft/rejoining.ts and onVoteRequest(). */
-import { MessageType, type Message } from '#core/gen/raftpb.ts';
+import { MessageType, type Entry, type Message } from '#core/gen/raftpb.ts';
 import { expectsLostEntries } from '#core/raft/acknowledged.ts';
 import { addsVoter } from '#core/raft/conf-change.ts';
 import { onVoteRequest as onOrdinaryRequest } from '#core/raft/elections.ts';
@@ -47,6 +47,12 @@ export class RejoiningRules {
   tick(): void {}
 
   noteLeaderMessage(): void {}
+}
+
+/** A vote request carries the candidate's uncommitted entries that add a voter, for mayVoteFor(). */
+export function pendingVoters({ log }: RaftState): Entry[] {
+  const { committed, lastIndex } = log;
+  return lastIndex > committed ? log.slice(committed + 1, lastIndex, Infinity).filter(addsVoter) : [];
 }
 
 function rulesOf({ rejoining }: RaftState): RejoiningRules | undefined {

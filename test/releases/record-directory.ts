@@ -35,7 +35,7 @@ async function writeDirectory(dataDir: string, command: Command): Promise<object
 
 await withBundle(async () => {
   const [name] = process.argv.slice(2);
-  if (name === undefined) throw new Error('pass the name of the fixture, such as 0.2.0 or format-2');
+  if (name === undefined) throw new Error('pass the name of the fixture, such as 0.7.0 or format-2');
   const release = ALL_RELEASES.find((each) => each === name);
   const command = release === undefined ? quorateCommand() : await releasedQuorate(release);
   const dir = mkdtempSync(join(tmpdir(), 'record-directory-'));

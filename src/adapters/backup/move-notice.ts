@@ -1,6 +1,6 @@
 /**
  * The object `moved` says that a cluster has given up this destination, to which old invitations and scripts still lead.
- * It is not authenticated, so readers only warn, and never follow it. Members and earlier releases ignore it.
+ * It is not authenticated, so readers only warn, and never follow it. Members ignore it.
  */
 import { Readable } from 'node:stream';
 import { safeText } from '#core/base/key-text.ts';

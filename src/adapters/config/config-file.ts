@@ -24,9 +24,7 @@ const COMMENT = /(?:^|[ \t])#.*/;
 export const OPTION_BY_KEY: ReadonlyMap<string, readonly [string, NamedOption]> = new Map(
   Array.from(optionNames()).flatMap(([name, option]): [string, readonly [string, NamedOption]][] => {
     const key = fileKeyOf(name, option);
-    // Releases up to 0.2.0 read the discovery options without etcd's `client` level.
-    const keys = key === undefined ? [] : [key, key.replace('discovery-config/client/', 'discovery-config/')];
-    return keys.map((each) => [each, [name, option]]);
+    return key === undefined ? [] : [[key, [name, option]]];
   }),
 );
 /** Paths of the objects that contain options, such as client-transport-security, including nested ones. */

@@ -18,7 +18,7 @@ export class OptionValues {
   /** Options that are set under both their present and a former name. */
   readonly #setTwice = new Set<OptionName>();
 
-  /** If both names of an option are set, the former name wins in either order, as in quorate 0.1.0. */
+  /** If both names of an option are set, the former name wins in either order. */
   set(setting: Setting): void {
     const { name, current } = must(findOption(setting.alias), `option ${setting.alias}`);
     const previous = this.#settings.get(name);

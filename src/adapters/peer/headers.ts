@@ -14,7 +14,7 @@ export const CLUSTER_ID_MISMATCH = 'cluster ID mismatch';
 /** Sent with the response to GET /members: the last log term and the applied index. etcd members do not send it. */
 const PROGRESS_HEADER = 'x-quorate-progress';
 const CONDITIONS_HEADER = 'x-quorate-conditions';
-/** The last log index. It has its own header, because earlier releases accept no further field in PROGRESS_HEADER. */
+/** The last log index. It has its own header, because peers accept no further field in PROGRESS_HEADER. */
 const LAST_INDEX_HEADER = 'x-quorate-last-index';
 /** The term, its leader in hexadecimal, and the last index in memory. */
 const LEADERSHIP_HEADER = 'x-quorate-leadership';

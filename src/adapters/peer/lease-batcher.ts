@@ -12,7 +12,7 @@ const UNSUPPORTED_MS = 60_000;
 
 export interface LeaseBatcherDeps {
   readonly clock: Clock;
-  /** Resolves to undefined if the member does not serve batches: etcd, and quorate up to 0.3.0. */
+  /** Resolves to undefined for an etcd member, which does not serve batches. */
   readonly sendBatch: (ids: readonly bigint[]) => Promise<BatchResults | undefined>;
   readonly sendOne: (ID: bigint) => Promise<LeaseTimes>;
 }

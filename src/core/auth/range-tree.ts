@@ -2,7 +2,8 @@
  * Reproduces etcd's permission check for inverted ranges, which end before they begin. They contain no key, but all
  * members must still decide alike: an entry that one member rejects and another applies makes their data diverge.
  * etcd's result depends on the search path through its red-black interval tree, so this module builds the same tree.
- * It is the tree of etcd 3.5 and 3.6. etcd 3.7 orders equal beginnings by their end, but earlier releases of quorate do not.
+ * It is the tree of etcd 3.5 and 3.6. etcd 3.7 orders equal beginnings by their end, but quorate's members must also agree with each other
+ * across releases.
  */
 import { compareBytes } from '../base/bytes.ts';
 import { compareEnd, type KeyInterval } from './key-interval.ts';

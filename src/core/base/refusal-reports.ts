@@ -29,7 +29,7 @@ export interface RefusalReport {
   readonly limit: string;
   /** Since the member's start. */
   readonly count: number;
-  /** Since the last refusal. undefined for 0.5.0, which does not report it. */
+  /** Since the last refusal. */
   readonly ageSeconds: number | undefined;
   /** The member is known to have lacked capacity recently. */
   readonly isUrgent: boolean;

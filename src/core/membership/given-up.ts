@@ -2,7 +2,7 @@
  * Remembers the members of the cluster that a recovery has replaced, so that they can be told to stop.
  *
  * Each is stored among the removed members, which every member of the new cluster receives with the data, and which
- * etcd and earlier releases keep too. Its ID is masked there: IDs derive from the configuration, so an ordinary removal
+ * etcd keeps too. Its ID is masked there: IDs derive from the configuration, so an ordinary removal
  * says nothing about a member of another cluster.
  */
 

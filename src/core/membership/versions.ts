@@ -7,6 +7,9 @@ const SCHEMA_WITH_VERSION = '3.6.0';
 /** The lowest downgrade target. etcd 3.5 members would exit at a lower cluster version. */
 const LOWEST_TARGET = '3.5.0';
 
+/** The oldest release of quorate that may share a cluster with this one, or follow it in a rollback. */
+export const OLDEST_PEER_RELEASE = '0.7.0';
+
 /** A requested downgrade to an earlier minor version. */
 export interface Downgrade {
   readonly isEnabled: boolean;

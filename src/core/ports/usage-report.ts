@@ -130,8 +130,8 @@ export interface UserUsage {
 }
 
 export interface UsageReport {
-  /** The active alarms, such as NOSPACE. Members of earlier releases do not report them. */
-  readonly alarms?: readonly string[];
+  /** The active alarms, such as NOSPACE. */
+  readonly alarms: readonly string[];
   readonly revision: number;
   /** If false, counting is under way: sizes are lower bounds, and prefixes and keys may be missing. */
   readonly complete: boolean;

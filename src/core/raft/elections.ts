@@ -1,8 +1,8 @@
 /** Elections (paper §5.2, §5.4.1; pre-vote: dissertation §9.6; leader stickiness: §4.2.3; check-quorum: §6.2). */
 import { EMPTY, equalBytes } from '../base/bytes.ts';
 import { utf8Encode } from '../base/utf8.ts';
-import { EntryType, MessageType, type Entry, type Message } from '../gen/raftpb.ts';
-import { addsVoter, isConfChangeEntry } from './conf-change.ts';
+import { EntryType, MessageType, type Message } from '../gen/raftpb.ts';
+import { isConfChangeEntry } from './conf-change.ts';
 import { ABSTENTION, isAbstention, newMessage } from './messages.ts';
 import type { VoteResult } from './quorum.ts';
 import { isAtOrAfter } from './raft-log.ts';
@@ -55,7 +55,6 @@ function startVote(state: RaftState, kind: CampaignKind): void {
 }
 
 function requestVotes(state: RaftState, type: number, term: number, context: Uint8Array): void {
-  const entries = pendingVoters(state);
   for (const id of state.tracker.progress.keys()) {
     // A learner's pre-vote does not count, but its refusal may carry a commit index that no running voter knows.
     const isAsked = state.tracker.isVoter(id) || type === MessageType.MsgPreVote;
@@ -68,18 +67,8 @@ function requestVotes(state: RaftState, type: number, term: number, context: Uin
     message.commit = state.log.committed;
     message.rejectHint = state.log.termAt(message.commit) ?? 0;
     message.context = context;
-    message.entries = entries;
     state.send(message);
   }
-}
-
-/**
- * The uncommitted entries that add a voter. Only a rejoining member of release 0.4.0 or earlier reads them: it refuses
- * its vote, because the larger cluster may have continued without this candidate.
- */
-function pendingVoters({ log }: RaftState): Entry[] {
-  const { committed, lastIndex } = log;
-  return lastIndex > committed ? log.slice(committed + 1, lastIndex, Infinity).filter(addsVoter) : [];
 }
 
 /** The empty entry lets the leader commit the entries of earlier terms and learn the commit index (paper §8). */

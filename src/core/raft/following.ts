@@ -52,7 +52,7 @@ export function onHeartbeat(state: RaftState, message: Message): void {
   const response = newMessage(MessageType.MsgHeartbeatResp, message.from);
   // The echo declares support for announcements. etcd members and releases up to 0.7.0 neither set nor read this field.
   response.rejectHint = message.rejectHint;
-  // The context would confirm the leader's reads. etcd members and earlier releases ignore `reject` here.
+  // The context would confirm the leader's reads. etcd members ignore `reject` here.
   if (state.isPassive) response.reject = true;
   else response.context = message.context;
   state.send(response);

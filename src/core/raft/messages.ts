@@ -6,10 +6,10 @@ import { MessageType, type Entry, type Message } from '../gen/raftpb.ts';
 const NO_ENTRIES: Entry[] = [];
 const NO_RESPONSES: Message[] = [];
 
-/** The context of a vote refusal by a member that has lost its log. etcd members and earlier releases ignore it. */
+/** The context of a vote refusal by a member that has lost its log. etcd members ignore it. */
 export const ABSTENTION = utf8Encode('Abstention');
 
-/** The context of the MsgProp that carries a rejoin entry. etcd members and releases up to 0.5.0 ignore it. */
+/** The context of the MsgProp that carries a rejoin entry. etcd members ignore it. */
 export const REJOIN = utf8Encode('Rejoin');
 
 export function isAbstention({ reject, context }: Message): boolean {

@@ -2,7 +2,7 @@
 
 export const REJOINING_WAIT =
   'a quorum of the other voters must commit an entry without it; of two voters, the other suffices ' +
-  'if it runs a quorate release after 0.4.0 and has no change of the voters pending';
+  'if it runs quorate and has no change of the voters pending';
 
 const DIRECTORIES = 'all surviving data directories, also those of learners and recently removed members';
 

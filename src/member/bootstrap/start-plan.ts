@@ -65,7 +65,7 @@ export type Action =
   | 'create'
   | 'upgrade'
   | 'migrate'
-  /** Takes the locks inside a new `member/`, the only ones that etcd and earlier releases take. */
+  /** Takes the locks inside a new `member/`, the only ones that etcd takes. */
   | 'lock-member'
   | CheckStep
   /** Forgets an open repair whose files are gone. */

@@ -14,8 +14,7 @@ const UNCOMMITTED_BYTES_MAX = 256 * 1024 ** 2;
 const MESSAGE_BYTES_MAX = 1024 ** 2;
 /**
  * The replication window must hold all that is written during two syncs of a slow follower, or that follower's clients
- * wait for its disk. At 1,000 writes/s and 500 ms per sync, that is 1,000 messages. A much higher limit would stall a
- * follower of an earlier release, whose work after a hung disk is quadratic in its pending writes.
+ * wait for its disk. At 1,000 writes/s and 500 ms per sync, that is 1,000 messages.
  */
 const INFLIGHT_MESSAGES_MAX = 4096;
 /**

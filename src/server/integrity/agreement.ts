@@ -139,8 +139,6 @@ export class Agreement {
   resultsCompared({ sender, baselines, from, to }: ReceivedNote, isEqual: boolean): void {
     if (this.agreedBy(Infinity, baselines)) return;
     if (!isEqual) this.#report(sender, 'results', `the results of entries ${from + 1} to ${to}`);
-    // A peer of an earlier release offers no better evidence.
-    else if (baselines === undefined) this.#resolve(sender);
   }
 
   #store(baselines: readonly Baseline[]): void {

@@ -38,7 +38,7 @@ export async function askForSources(calls: Pick<PeerCalls, 'members'>, query: So
   return sourcesAmong(responses, query);
 }
 
-/** etcd members and earlier releases report no conditions. A member without a database lists no members. */
+/** etcd members report no conditions. A member without a database lists no members. */
 export function sourcesAmong(responses: ReadonlyMap<bigint, KnownMembers>, query: SourceQuery): PeerSources {
   const { memberId, indexMin, mayRecover } = query;
   const isFreeOf = (id: bigint, condition: PeerCondition): boolean =>

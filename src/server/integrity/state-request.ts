@@ -7,7 +7,7 @@ import { sendNote, type ReceivedNote } from '../peers/notes.ts';
 
 /** A peer that accepted the request counts as working on it for this many ticks after each response. */
 const ACCEPTED_TICKS = 3;
-/** A leader that leaves this many requests without a response is an etcd member, or of an earlier release. */
+/** A leader that leaves this many requests without a response is an etcd member. */
 const IGNORED_MAX = 5;
 /** For this long, only peers that are not known to differ are asked, if there are any. */
 const SELECTIVE_TICKS = 15;

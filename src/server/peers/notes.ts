@@ -1,9 +1,9 @@
 /**
  * The codec of notes: messages between quorate members that are no part of Raft. They travel on Raft's streams as
- * MsgSnapStatus, which etcd and earlier releases ignore when it comes from a peer. Like any message they may be lost, so
- * their senders repeat them.
+ * MsgSnapStatus, which etcd ignores when it comes from a peer. Like any message they may be lost, so their senders
+ * repeat them.
  *
- * The message's context holds the note's kind. Released members read the other fields as follows:
+ * The message's context holds the note's kind. The other fields are used as follows:
  *
  *   field        integrity note                members query   members response
  *   index        from                                          last index

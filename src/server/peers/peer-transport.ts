@@ -171,7 +171,7 @@ export interface PeerMembers {
 /**
  * Why a member is no source for a repair. `no-log`, `no-database`: it cannot promise that (status.ts).
  * `reconfiguring`: its log holds a membership change that it has not applied. `rejoining`: it has lost its log, and
- * counts in no quorum; releases up to 0.5.0 do not report that.
+ * counts in no quorum.
  */
 export const PEER_CONDITIONS = ['no-log', 'no-database', 'reconfiguring', 'rejoining'] as const;
 export type PeerCondition = (typeof PEER_CONDITIONS)[number];
@@ -185,7 +185,6 @@ export interface MemberProgress {
   readonly lastIndex?: number | undefined;
   /** The index at which the member list is current. */
   readonly appliedIndex: number;
-  /** Releases up to 0.4.0 do not report it. */
   readonly leadership?: Leadership | undefined;
 }
 

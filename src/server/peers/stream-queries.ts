@@ -1,6 +1,6 @@
 /**
  * GET /members over Raft's streams, for the data-loss check of an initial member whose own connections fail while its
- * peers can reach it. The messages are notes (notes.ts), which etcd and earlier releases ignore.
+ * peers can reach it. The messages are notes (notes.ts), which etcd ignores.
  */
 import type { KnownMembers } from './known-members.ts';
 import { encodeNote, type MembersNote, type ReceivedMembersNote } from './notes.ts';

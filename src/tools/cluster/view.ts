@@ -37,14 +37,14 @@ export interface MemberState extends MemberStatus {
   readonly quotaUsedBytes?: number | undefined;
   /** It served a linearizable read, which proves that it has caught up and reaches a quorum. */
   readonly isServing: boolean;
-  /** Such as `quorate 0.3.0` or `etcd 3.7.5`. Without its metrics, `quorate`, or `etcd 3.7.4 API` if it may be either. */
+  /** Such as `quorate 0.7.0` or `etcd 3.7.5`. Without its metrics, `quorate`, or `etcd 3.7.4 API` if it may be either. */
   readonly release: string;
   /** The IDs of the peers that it is connected to. undefined if its metrics cannot be read. */
   readonly connectedTo: readonly string[] | undefined;
   readonly clockOffsetMs: number | undefined;
   /** undefined if its metrics cannot be read. */
   readonly settings?: ShownSettings | undefined;
-  /** Of the configuration file that it started with. undefined without one, and up to release 0.5.0. */
+  /** Of the configuration file that it started with. undefined without one. */
   readonly fileDigest?: string | undefined;
   /** The time of the backup's newest snapshot, if this member writes the backup and has one. */
   readonly backupSnapshotMs?: number | undefined;

@@ -1,7 +1,7 @@
 /** Checks that the members' versions and clocks fit together. */
 import { humanDuration } from '#core/base/human-duration.ts';
 import { fixedRelease, neededUpgrade } from '#core/membership/etcd-releases.ts';
-import { minorOf } from '#core/membership/versions.ts';
+import { minorOf, OLDEST_PEER_RELEASE } from '#core/membership/versions.ts';
 import { isQuorate, known, mayHaveAuth, Missing, type ClusterFacts, type MemberFacts, type Observed } from './facts.ts';
 import { eachMember, note, ok, warning, type Finding, type Findings, ADD_METRICS } from './finding.ts';
 
@@ -9,17 +9,20 @@ export const NESTED_TXN_RISK =
   'a put in a nested txn during a NOSPACE alarm would make the members diverge; kube-apiserver sends none';
 const CLOCK_OFFSET_MS_MAX = 5000;
 const QUORATE = 'quorate ';
-/** These releases do not export their version. */
-const EARLY_QUORATE = `${QUORATE}0.3.0 or earlier`;
 
 export function checkVersions(facts: ClusterFacts): Findings {
   const all = new Set(facts.members.flatMap((member) => known(versionOf(member)) ?? []));
   const etcds = [...all].filter((version) => !version.startsWith(QUORATE));
   const newest = Math.max(...etcds.map(minorOf));
   const judge = (version: string): Finding => {
-    if (version === EARLY_QUORATE) return note(version, 'run `quorate --version` on its machine');
     const isEtcd = etcds.includes(version);
     const name = isEtcd ? `etcd ${version}` : version;
+    if (!isEtcd && minorOf(version.slice(QUORATE.length)) < minorOf(OLDEST_PEER_RELEASE)) {
+      return warning(
+        `${name} is not supported as a peer of this release`,
+        `upgrade it to ${OLDEST_PEER_RELEASE} first`,
+      );
+    }
     const needed = isEtcd ? neededUpgrade(version, mayHaveAuth(facts)) : undefined;
     if (isEtcd && newest - minorOf(version) > 1) {
       return warning(`${name} is more than one minor version behind another etcd member`, 'upgrade it');
@@ -38,7 +41,7 @@ export function checkVersions(facts: ClusterFacts): Findings {
 function versionOf({ scrape, state }: MemberFacts): Observed<string> {
   if (scrape instanceof Missing) return scrape;
   const release = scrape.metrics.get('quorate_build_info')?.[0]?.labels['version'];
-  if (isQuorate(scrape)) return release === undefined ? EARLY_QUORATE : QUORATE + release;
+  if (isQuorate(scrape)) return QUORATE + (release ?? 'of an unknown release');
   return state instanceof Missing ? state : state.version;
 }
 

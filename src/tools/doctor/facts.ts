@@ -186,7 +186,7 @@ export function ageMs(scrape: Scrape, timestamp: MetricName): number {
   return Math.max(0, scrape.nowMs - 1000 * (metric(scrape, timestamp) || metric(scrape, 'process_start_time_seconds')));
 }
 
-/** What the member counts against its quota. undefined for etcd, and for quorate up to 0.4.0. */
+/** What the member counts against its quota. undefined for etcd. */
 export function quotaUsedBytes({ metrics }: Scrape): number | undefined {
   return total(metrics, 'quorate_quota_used_bytes');
 }

@@ -1,4 +1,4 @@
-/** What a member's metrics show of the settings that must agree. etcd and earlier releases show only some. */
+/** What a member's metrics show of the settings that must agree. etcd members and the previous release show only some. */
 import { safeText } from '#core/base/key-text.ts';
 import { total } from '#core/base/metrics-text.ts';
 import { AGREED_NAMES, UNLIMITED } from '#core/base/agreed-names.ts';

@@ -57,7 +57,7 @@ export function checkQuota(facts: ClusterFacts): Findings {
 function quotaFinding({ quotaBytes, usedBytes, fileBytes }: ReportedState, { scrape }: MemberFacts): Finding {
   if (quotaBytes instanceof Missing) return unknown(quotaBytes.reason, ADD_METRICS);
   if (quotaBytes <= 0) return note(`uses ${humanSize(usedBytes)}, and has no quota`, 'set --quota-backend-bytes');
-  // etcd counts its file against the quota. quorate counts its data, or up to 0.4.0 its pages in use.
+  // etcd counts its file against the quota. quorate counts its data.
   const counted = !(scrape instanceof Missing) && isQuorate(scrape) ? (quotaUsedBytes(scrape) ?? usedBytes) : undefined;
   const bytes = counted ?? fileBytes;
   const share = bytes / quotaBytes;

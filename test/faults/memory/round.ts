@@ -3,7 +3,7 @@ import { loadavg } from 'node:os';
 import { join } from 'node:path';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import { etcdCommand, etcdIsAtLeast, etcdVersion } from '../../support/real-etcd.ts';
-import { releasedQuorate } from '../../support/released-quorate.ts';
+import { PREVIOUS, releasedQuorate } from '../../support/released-quorate.ts';
 import type { Command } from '../../support/server-process.ts';
 import type { FaultType, Round } from '../campaign.ts';
 import { type Direction, type Plan, planOf } from './plan.ts';
@@ -11,8 +11,6 @@ import { HAPROXY } from './routes.ts';
 import { FillError, withStage } from './stage.ts';
 import { Trial, type TrialOptions, type TrialOutcome } from './trial.ts';
 import { type Control, type Expectation, judge } from './verdict.ts';
-
-const CONTROL_RELEASES = ['0.5.0', '0.6.0'] as const;
 
 export interface MemoryOptions extends Direction {
   readonly loadMs: number;
@@ -37,7 +35,7 @@ export class MemoryFaults implements FaultType {
     if (!etcdIsAtLeast('3.7'))
       throw new Error(`etcd ${etcdVersion()} is too old as a control: set ETCD_BIN_DIR to a folder with etcd 3.7`);
     this.#controls.set(`etcd-${etcdVersion()}`, etcdCommand());
-    for (const release of CONTROL_RELEASES) this.#controls.set(`quorate-${release}`, await releasedQuorate(release));
+    this.#controls.set(`quorate-${PREVIOUS}`, await releasedQuorate(PREVIOUS));
   }
 
   async run(round: Round): Promise<string> {

@@ -55,7 +55,7 @@ test.for([
 ] as const)('beside a control that is fast in its first %d trials only, a slow probe is %s', async ([fast, result]) => {
   let trials = 0;
   const run = async (): Promise<Outcome> => outcome({ put: trials++ < fast ? 900 : 8000 });
-  expect(await judgeSteady(outcome({ put: 17_000 }), 'parity', [{ name: '0.5.0', run }])).toMatchObject({ result });
+  expect(await judgeSteady(outcome({ put: 17_000 }), 'parity', [{ name: '0.7.0', run }])).toMatchObject({ result });
 });
 
 const [SLOW, FAST] = [outcome({ put: 8000 }), outcome({ put: 900 })];

@@ -1,4 +1,4 @@
-/** The commands on a cluster that an earlier release has set up, and that release on today's backups. */
+/** The commands on a cluster that the previous release has set up, and that release on today's backups. */
 import { execFile } from 'node:child_process';
 import { globSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { lacks, need, optional } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
-import { releaseCommit, releasedQuorate } from '../../support/released-quorate.ts';
+import { PREVIOUS, releaseCommit, releasedQuorate } from '../../support/released-quorate.ts';
 import { IS_FULL_LENGTH } from '../../support/test-length.ts';
 import { TlsWriter } from '../../support/tls-writer.ts';
 import { FolderMachine, WAIT_MS, workDirectory } from './folder-machine.ts';
@@ -37,13 +37,11 @@ async function maintainCertificates(work: string, members: readonly [FolderMachi
   await first.run('certs', 'list');
 }
 
-const RELEASES = ['0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const;
-
-test.skipIf(lacks(FULL_LENGTH, ...RELEASES.map(releaseCommit))).for(RELEASES)(
-  'every command works on a cluster of release %s, which restores the new backups',
+test.skipIf(lacks(FULL_LENGTH, releaseCommit(PREVIOUS)))(
+  'every command works on a cluster of the previous release, which restores the new backups',
   { timeout: 1_800_000 },
-  async (release) => {
-    const [work, released] = [workDirectory(), await releasedQuorate(release)];
+  async () => {
+    const [work, released] = [workDirectory(), await releasedQuorate(PREVIOUS)];
     const machine = (name: string): FolderMachine => new FolderMachine(work, name);
     const [q1, q2, q3, q4, q5] = [machine('q1'), machine('q2'), machine('q3'), machine('q4'), machine('q5')];
     for (const each of [q1, q2, q3, q5]) each.command = released;
@@ -67,7 +65,7 @@ test.skipIf(lacks(FULL_LENGTH, ...RELEASES.map(releaseCommit))).for(RELEASES)(
       if (each !== q1) continue;
       const { error } = await q4.run('join', invitations[2]);
       expect(error).toContain('q2, q3 cannot show');
-      expect(error.includes('cannot show tenant-quota, early-compaction:'), error).toBe(release !== '0.4.0');
+      expect(error).toContain('cannot show tenant-quota, early-compaction:');
     }
 
     expect((await q1.run(...init)).error).toContain('exists already');

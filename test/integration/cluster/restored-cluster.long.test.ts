@@ -6,13 +6,13 @@ import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { STATES, unpack } from '../../releases/archive.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
-import { ETCD, lacks } from '../../support/needs.ts';
+import { ETCD, lacks, LINUX } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { etcdIsAtLeast, etcdToolPath, startEtcd } from '../../support/real-etcd.ts';
-import { releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { ServerKind, ServerProcess } from '../../support/server-process.ts';
 import { tempDir } from '../../support/temp-dir.ts';
@@ -79,7 +79,7 @@ async function restored(tool: Tool, kinds: readonly ServerKind[], file?: string)
 }
 
 /** Counts the keys with a serializable read. */
-async function keysOf({ client }: ClusterMember): Promise<number> {
+async function keysOf({ client }: Pick<ClusterMember, 'client'>): Promise<number> {
   const { kvs } = await client.range({ key: 'k', range_end: 'l', serializable: true });
   return kvs.length;
 }
@@ -96,7 +96,7 @@ async function add(to: TestCluster, kind: ServerKind, isLearner = false): Promis
 }
 
 /** Waits until the member has all keys, and returns their number, which is lower after a timeout. */
-async function keysInTime(member: ClusterMember): Promise<number> {
+async function keysInTime(member: Pick<ClusterMember, 'client'>): Promise<number> {
   await until('all keys', async () => (await keysOf(member)) === KEYS).catch(() => {});
   return keysOf(member);
 }
@@ -176,31 +176,47 @@ describe('a member started empty beside two that were restored', () => {
   });
 });
 
-describe('an upgraded member that joined a restored cluster under 0.1.0 and never received the restored keys', () => {
-  test('cannot be made leader until it is restarted with an empty directory and has recovered all keys', async (context) => {
-    context.skip(lacks(releaseCommit('0.1.0')));
-    const released = await releasedQuorate();
-    const file = await savedBy(() => startQuorate({}, released));
-    cluster = await TestCluster.start(['quorate'], [TOKEN], {
-      prepare: (initialMember, initial) => restore('quorate', initialMember, initial, file),
-      quorate: released,
-    });
-    const [whole] = cluster.members as [ClusterMember];
-    const lacking = await add(cluster, 'quorate');
-    expect(await keysOf(lacking)).toBe(0);
-    await Promise.all(cluster.members.map(({ server }) => server.replaceWith(quorateCommand())));
-    await until('it knows', async () =>
-      lacking.server.logTail().includes('lacks data that the cluster was restored with'),
-    );
-    await until('the other one leads', async () => (await cluster?.leader()) === whole);
-    await expect(whole.client.moveLeader(lacking.id)).rejects.toThrow('leader transfer');
-    await lacking.server.kill();
-    rmSync(join(lacking.server.dataDir, 'member'), { recursive: true });
-    await lacking.server.restart(['--initial-cluster-state=existing']);
-    expect(await keysInTime(lacking)).toBe(KEYS);
-    await cluster.moveLeader(lacking);
-  }, 240_000);
-});
+describe.skipIf(lacks(LINUX))(
+  'a member that joined a restored cluster under 0.1.0 and never received the restored keys',
+  () => {
+    /** The recorded peer URLs are sockets in the working directory, so they need no particular port. */
+    async function startRecorded(
+      work: string,
+      name: string,
+    ): Promise<{ server: ServerProcess; client: RawClient; id: bigint }> {
+      const { kind, file, args } = quorateCommand();
+      const initialCluster = 'complete=unix://complete:2380,lacking=unix://lacking:2380';
+      const member = { peerUrl: `unix://${name}:2380`, initialCluster, state: 'existing' } as const;
+      const command = { kind, file: 'env', args: ['-C', work, file, ...args] };
+      const server = await startQuorate({ name, dataDir: join(work, name), member }, command);
+      const client = new RawClient(server.endpoint);
+      onTestFinished(() => server.stop());
+      onTestFinished(() => client.close());
+      return { server, client, id: (await client.status()).header.member_id };
+    }
+
+    test('cannot be made leader until it is restarted with an empty directory and has recovered all keys', async () => {
+      const work = mkdtempSync(join(dir, 'lacking-'));
+      unpack(join(STATES, '0.1.0-lacking-member.tar.gz'), work);
+      const [complete, lacking] = await Promise.all([startRecorded(work, 'complete'), startRecorded(work, 'lacking')]);
+      const leader = async (): Promise<bigint> => (await complete.client.status()).leader;
+      expect([await keysOf(complete), await keysOf(lacking)]).toEqual([KEYS, 0]);
+      await until('it knows', async () =>
+        lacking.server.logTail().includes('lacks data that the cluster was restored with'),
+      );
+      await until('the other one leads', async () => (await leader()) === complete.id);
+      await expect(complete.client.moveLeader(lacking.id)).rejects.toThrow('leader transfer');
+      await lacking.server.kill();
+      rmSync(join(lacking.server.dataDir, 'member'), { recursive: true });
+      await lacking.server.restart();
+      expect(await keysInTime(lacking)).toBe(KEYS);
+      await until('it leads', async () => {
+        if ((await leader()) === complete.id) await complete.client.moveLeader(lacking.id);
+        return (await leader()) === lacking.id;
+      });
+    }, 240_000);
+  },
+);
 
 describe('a member whose database is gone', () => {
   const lose = async ({ server }: ClusterMember): Promise<void> => {

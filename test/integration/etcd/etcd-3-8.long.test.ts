@@ -94,7 +94,7 @@ for (const isReal of [false, true]) {
       await quorate.kill();
 
       expect(await quorateOutput('to-etcd', '--data-dir', dataDir)).toContain(
-        'etcd 3.8 or newer, and this release of quorate or newer, can start on it.',
+        'etcd 3.8 or newer can start on it, and so can this release of quorate.',
       );
       const next = await (lacks(ETCD, ETCD_3_8) ? startQuorate : startEtcd)({ dataDir, ...READY });
       expect(await readEverything(connect(next), PLAIN)).toEqual(after);

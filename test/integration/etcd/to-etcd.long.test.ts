@@ -17,7 +17,6 @@ import { ETCD, lacks, ROOT } from '../../support/needs.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { etcdCommand, etcdIsAtLeast, etcdSeries } from '../../support/real-etcd.ts';
-import { releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { loginAsRoot, readEverything, writeRichData } from '../../support/rich-data.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { ServerProcess, type Command } from '../../support/server-process.ts';
@@ -137,10 +136,6 @@ describe('a directory converted by `quorate to-etcd`', () => {
     await expectServed(quorateCommand(), dataDir);
   });
 
-  test.skipIf(lacks(releaseCommit('0.2.0')))('is served by quorate 0.2.0', async () => {
-    await expectServed(await releasedQuorate('0.2.0'), await converted());
-  });
-
   test.skipIf(lacks(ETCD))('is served by etcd, with the WAL in another directory', async () => {
     const dataDir = copyOf(original);
     const walDir = `${dataDir}-wal`;
@@ -200,15 +195,13 @@ describe('`quorate to-etcd` with a simulated crash before each rename and remova
   }
 
   test(
-    'quorate serves all data, etcd and 0.2.0 serve all data or refuse to start, and a second run completes the conversion',
+    'quorate serves all data, etcd serves all data or refuses to start, and a second run completes the conversion',
     { timeout: 240_000 },
     async () => {
       const crashed = await crashedDirectories();
       expect(crashed.length).toBeGreaterThanOrEqual(8);
-      const released = lacks(releaseCommit('0.2.0')) ? undefined : await releasedQuorate('0.2.0');
       for (const dataDir of crashed) {
         await expectServed(quorateCommand(), copyOf(dataDir));
-        if (released !== undefined) await expectAllOrNothing(released, copyOf(dataDir), /quorate\.mdb.*version/);
         // etcd runs on the directory itself, so the second run must also keep what etcd has written.
         if (hasEtcd) await expectAllOrNothing(etcdCommand(), dataDir, /version mismatch/);
         await quorateOutput('to-etcd', '--data-dir', dataDir);

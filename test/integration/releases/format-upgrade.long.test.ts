@@ -1,9 +1,9 @@
-/** The upgrade from storage format 1, on directories that the real releases have written and may start on again. */
+/** The upgrade from storage format 1, on directories that the releases with that format have written. */
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { getUint64BE } from '#core/base/bytes.ts';
 import { encodeSnapshotMetadata } from '#core/gen/raftpb.ts';
 import { readFormat1Table } from '#member/migrate/format-1-file.ts';
@@ -22,20 +22,17 @@ import {
   UPGRADE_FILE,
 } from '#adapters/storage/database-files.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
+import { STATES, unpack } from '../../releases/archive.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { contentsOf } from '../../support/directory-contents.ts';
-import { lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { RELEASES, releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
-import type { Command } from '../../support/server-process.ts';
 import { config } from '../../unit/adapters/config/run.ts';
 import { DataDirectory } from '#member/bootstrap/directory/data-directory.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 });
 
-const REFUSAL = /ended before it was ready \(code 1,[^]*quorate\.mdb: its format is version 2570/;
 const files = new NodeFileSystem();
 const snapOf = (dataDir: string): string => join(dataDir, 'member/snap');
 let root: string;
@@ -51,9 +48,9 @@ function copyOf(dataDir: string): string {
   return copy;
 }
 
-/** Runs a server (default: the present code) that puts one key and then gets the signal. Returns all its keys. */
-async function put(dataDir: string, key: string, signal: NodeJS.Signals, command?: Command): Promise<string[]> {
-  const server = await startQuorate({ dataDir, flags: ['--election-timeout=250', '--heartbeat-interval=50'] }, command);
+/** Runs a server that puts one key and then gets the signal. Returns all its keys. */
+async function put(dataDir: string, key: string, signal: NodeJS.Signals): Promise<string[]> {
+  const server = await startQuorate({ dataDir, flags: ['--election-timeout=250', '--heartbeat-interval=50'] });
   const client = new RawClient(server.endpoint);
   try {
     await client.put({ key, value: 'value' });
@@ -65,9 +62,9 @@ async function put(dataDir: string, key: string, signal: NodeJS.Signals, command
   }
 }
 
-async function expectRefused(dataDir: string, reason: RegExp, command?: Command): Promise<void> {
+async function expectRefused(dataDir: string, reason: RegExp): Promise<void> {
   const before = contentsOf(dataDir);
-  await expect(put(dataDir, 'never', 'SIGKILL', command)).rejects.toThrow(reason);
+  await expect(put(dataDir, 'never', 'SIGKILL')).rejects.toThrow(reason);
   expect(contentsOf(dataDir)).toEqual(before);
 }
 
@@ -124,25 +121,27 @@ function expectOnlyFormat2(dataDir: string): void {
   expect(readFileSync(join(snapOf(dataDir), FORMAT_1_FILE)).equals(formatGuardBytes())).toBe(true);
 }
 
-describe.each(RELEASES)('the storage format upgrade from release %s', (release) => {
-  const isMissing = lacks(releaseCommit(release));
-  let old: Command;
+test("a new directory has the guard, which a release with format 1 takes for LMDB's version 2570", async () => {
+  const dataDir = join(root, 'new');
+  await put(dataDir, 'a', 'SIGKILL');
+  const magicAndVersion = readFileSync(join(snapOf(dataDir), FORMAT_1_FILE)).subarray(24, 32);
+  expect(magicAndVersion.toString('hex')).toBe('dec0efbe0a0a0a0a');
+});
+
+describe.each(['0.1.0', '0.2.0'])('the storage format upgrade from release %s', (release) => {
   /** Key `a` is in the database, and `b` only in the WAL. */
   let original: string;
+  /** `original` after the release has also put `c`. */
+  let later: string;
+  /** A snapshot of `original` in etcd's layout, before and after the release has imported it. */
+  let restored: string;
+  let imported: string;
 
-  beforeEach(({ skip }) => skip(isMissing));
-  beforeAll(async () => {
-    if (isMissing) return;
-    old = await releasedQuorate(release);
-    original = join(root, release);
-    await put(original, 'a', 'SIGTERM', old);
-    await put(original, 'b', 'SIGKILL', old);
-  });
-
-  test('the old release exits on a directory in the new format without changing it', async () => {
-    const dataDir = join(root, `new-${release}`);
-    await put(dataDir, 'a', 'SIGKILL');
-    await expectRefused(dataDir, REFUSAL, old);
+  beforeAll(() => {
+    const dir = mkdtempSync(join(root, release));
+    unpack(join(STATES, `${release}-format-1.tar.gz`), dir);
+    [original, later] = [join(dir, 'original'), join(dir, 'later')];
+    [restored, imported] = [join(dir, 'restored'), join(dir, 'imported')];
   });
 
   test('a converted copy that fails verification does not replace the database', async () => {
@@ -164,13 +163,12 @@ describe.each(RELEASES)('the storage format upgrade from release %s', (release) 
     expect(contentsOf(dataDir)).toEqual(before);
   });
 
-  test('after an interruption at any step, the old release either runs or refuses to start, and the next upgrade loses no write', async () => {
+  test('after an interruption at any step, the next upgrade loses no write, also if the old release has run meanwhile', async () => {
     const guarded: boolean[] = [];
     for (const dataDir of await interruptedUpgrades(original)) {
       const isGuarded = hasFormatGuard(files, snapOf(dataDir));
       guarded.push(isGuarded);
-      if (isGuarded) await expectRefused(dataDir, REFUSAL, old);
-      else await put(dataDir, 'c', 'SIGTERM', old);
+      if (!isGuarded) cpSync(later, dataDir, { recursive: true });
       expect(await put(dataDir, 'd', 'SIGKILL')).toEqual(isGuarded ? ['a', 'b', 'd'] : ['a', 'b', 'c', 'd']);
       expectOnlyFormat2(dataDir);
     }
@@ -178,13 +176,12 @@ describe.each(RELEASES)('the storage format upgrade from release %s', (release) 
   });
 
   test('a received format 1 snapshot that awaits installation is installed after the upgrade', async () => {
-    const [dataDir, later] = [copyOf(original), copyOf(original)];
-    await put(later, 'c', 'SIGTERM', old);
+    const dataDir = copyOf(original);
     storeImage(dataDir, later);
     const inspected: unknown = JSON.parse(await quorateOutput('inspect', '-w', 'json', dataDir));
     expect(inspected).toMatchObject({ directories: [{ revision: 4 }] });
     const upgraded = (await interruptedUpgrades(dataDir)).at(-1) as string;
-    await expectRefused(upgraded, REFUSAL, old);
+    expect(hasFormatGuard(files, snapOf(upgraded))).toBe(true);
     for (const each of [dataDir, upgraded]) {
       expect(await put(each, 'd', 'SIGTERM')).toEqual(['a', 'b', 'c', 'd']);
       expectOnlyFormat2(each);
@@ -197,12 +194,7 @@ describe.each(RELEASES)('the storage format upgrade from release %s', (release) 
   ])(
     "an import of etcd's data that the old release abandoned %s its commit point is completed",
     async (_, database) => {
-      const work = mkdtempSync(join(root, 'import-'));
-      const [file, dataDir] = [join(work, 'snapshot.db'), join(work, 'data')];
-      await quorateOutput('snapshot', 'save', '--data-dir', original, file);
-      await quorateOutput('snapshot', 'restore', file, '--data-dir', dataDir);
-      const imported = copyOf(dataDir);
-      await put(imported, 'a', 'SIGTERM', old);
+      const dataDir = copyOf(restored);
       // The WAL must reach the index of the imported database.
       if (database === FORMAT_1_FILE)
         cpSync(join(imported, 'member/wal'), join(dataDir, 'member/wal'), { recursive: true });

@@ -12,11 +12,10 @@ import { databasePath } from '../../support/file-damage.ts';
 import { lacks } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { PREVIOUS, type Release, releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
+import { PREVIOUS, releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { Command, ServerProcess } from '../../support/server-process.ts';
 import { type ClusterMember, TestCluster, Writer } from '../../support/test-cluster.ts';
-import { IS_FULL_LENGTH } from '../../support/test-length.ts';
 import { BackupDestination } from '../backup/backup-destination.ts';
 
 vi.setConfig({ testTimeout: 180_000 });
@@ -29,8 +28,8 @@ withBundleForFile();
 
 let writers = 0;
 
-async function commandOf(release: Release): Promise<Command> {
-  return given === undefined ? await releasedQuorate(release) : { kind: 'quorate', file: given, args: [] };
+async function previousCommand(): Promise<Command> {
+  return given === undefined ? await releasedQuorate(PREVIOUS) : { kind: 'quorate', file: given, args: [] };
 }
 
 /** Runs `body` under writes. Afterwards all members must have the same data, with every acknowledged write. */
@@ -124,18 +123,16 @@ function expectWalRecovery(cluster: TestCluster, first: Command, second: Command
   });
 }
 
-const releases =
-  IS_FULL_LENGTH && given === undefined ? ([PREVIOUS, '0.6.0', '0.5.0', '0.4.0', '0.3.0'] as const) : [PREVIOUS];
-const lacksReleases = given === undefined && lacks(...releases.map(releaseCommit));
+const lacksRelease = given === undefined && lacks(releaseCommit(PREVIOUS));
 
-describe.skipIf(lacksReleases).each(releases)('three members of release %s', (release) => {
+describe.skipIf(lacksRelease)('three members of the previous release', () => {
   let previous: Command;
   let cluster: TestCluster;
   let backup: BackupDestination;
 
   // The cluster is a restored one, so that no WAL can rebuild a database.
   beforeAll(async () => {
-    previous = await commandOf(release);
+    previous = await previousCommand();
     backup = await BackupDestination.make();
     const source = await startQuorate({ flags: [`--backup-to=${backup.url}`, '--backup-interval=100ms'] }, previous);
     const client = new RawClient(source.endpoint);
@@ -192,10 +189,10 @@ describe.skipIf(lacksReleases).each(releases)('three members of release %s', (re
     expectWalRecovery(cluster, quorateCommand(), previous));
 });
 
-test.skipIf(lacksReleases).each(['unencrypted', 'encrypted'])(
+test.skipIf(lacksRelease).each(['unencrypted', 'encrypted'])(
   "the previous release restores this version's %s backup, with its history and its leases",
   async (kind) => {
-    const previous = await commandOf(PREVIOUS);
+    const previous = await previousCommand();
     const backup = await BackupDestination.make();
     onTestFinished(() => backup.remove());
     const [keyFile, dataDir] = [join(backup.dir, 'key'), join(backup.dir, 'restored')];
@@ -228,15 +225,5 @@ test.skipIf(lacksReleases).each(['unencrypted', 'encrypted'])(
     }
     const { keys } = await restored.leaseTimeToLive({ ID, keys: true });
     expect(keys.map((key) => Buffer.from(key).toString())).toEqual(['in the snapshot']);
-  },
-);
-
-test.skipIf(lacks(releaseCommit('0.2.0')))(
-  'a member of 0.2.0 that is upgraded while it rejoins after a disk loss completes the rejoin, and no write is lost',
-  async () => {
-    const quorate = await releasedQuorate('0.2.0');
-    const cluster = await TestCluster.start(THREE, [], { quorate, readyTimeoutMs: SOON.timeout });
-    onTestFinished(() => cluster.stop());
-    await expectRecovery(cluster, LOSSES.disk, quorate, quorateCommand());
   },
 );

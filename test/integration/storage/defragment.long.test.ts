@@ -7,7 +7,7 @@ import { readJournal } from '#adapters/storage/database/journal.ts';
 import { PageView } from '#adapters/storage/lmdb/reader/page-view.ts';
 import { pagesOfFile } from '#adapters/storage/lmdb/shared-pages.ts';
 import { lacks } from '../../support/needs.ts';
-import { releaseCommit, releasedQuorate } from '../../support/released-quorate.ts';
+import { PREVIOUS, releaseCommit, releasedQuorate } from '../../support/released-quorate.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -34,11 +34,11 @@ async function write({ client }: ClusterMember, round: number): Promise<bigint> 
   return (await client.txn({ success }, PATIENT)).header.revision;
 }
 
-test.skipIf(lacks(releaseCommit('0.6.0')))(
-  'after a defragmentation amid a checkpoint and a compaction, a member agrees with its peer, also under 0.6.0',
+test.skipIf(lacks(releaseCommit(PREVIOUS)))(
+  'after a defragmentation amid a checkpoint and a compaction, a member agrees with its peer, also after a rollback',
   { timeout: 600_000 },
   async () => {
-    const released = await releasedQuorate('0.6.0');
+    const released = await releasedQuorate(PREVIOUS);
     const cluster = await TestCluster.start(['quorate', 'quorate'], FLAGS);
     onTestFinished(() => cluster.stop());
     const member = cluster.members[0]!;
@@ -65,7 +65,7 @@ test.skipIf(lacks(releaseCommit('0.6.0')))(
     await cluster.launch(member);
     await writeAndCompare();
 
-    // 0.6.0 gets a fresh copy, and completes the compaction in it.
+    // The previous release gets a fresh copy, and completes the compaction in it.
     await client.defragment(PATIENT);
     await server.replaceWith(released);
     await writeAndCompare();

@@ -9,7 +9,7 @@ import { sample } from '../../support/metrics.ts';
 import { ETCD, lacks } from '../../support/needs.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { startEtcd } from '../../support/real-etcd.ts';
-import { releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
+import { PREVIOUS, releasedQuorate, releaseCommit } from '../../support/released-quorate.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import { tempDir } from '../../support/temp-dir.ts';
@@ -69,8 +69,8 @@ const keptPath = ({ server }: ClusterMember): string => join(server.dataDir, 'me
 test('a member restored with a key that its peers lack is not repaired by majority, and keeps a copy when a Raft snapshot replaces it', async ({
   skip,
 }) => {
-  skip(lacks(ETCD, releaseCommit('0.3.0')));
-  const previous = await releasedQuorate('0.3.0');
+  skip(lacks(ETCD, releaseCommit(PREVIOUS)));
+  const previous = await releasedQuorate(PREVIOUS);
   const { dir, complete, other } = await startDiffering();
   await until('the details', () =>
     Promise.resolve(complete.server.logTail(200).includes('keys: 2 here, 1 on the peer')),

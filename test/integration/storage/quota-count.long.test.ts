@@ -1,11 +1,14 @@
-/** What counts against the quota, beside etcd and across a rollback. */
+/** What counts against the quota, beside etcd and in a database whose stored count is stale. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { STATES, unpack } from '../../releases/archive.ts';
 import { sample } from '../../support/metrics.ts';
 import { ETCD, lacks } from '../../support/needs.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { startEtcd } from '../../support/real-etcd.ts';
-import { releaseCommit, releasedQuorate } from '../../support/released-quorate.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
@@ -59,22 +62,21 @@ test.skipIf(lacks(ETCD)).each([
   expect((await counted(fresh)) / bytes).toBeCloseTo(1, 2);
 });
 
-test.skipIf(lacks(releaseCommit('0.4.0')))(
-  '0.4.0 uses a database that has the count, and its writes count afterwards',
-  { timeout: 180_000 },
-  async () => {
-    const server = await startQuorate();
-    onTestFinished(() => server.stop());
-    await fill(server, 2000, 10);
-    const bytes = await counted(server);
-    await server.replaceWith(await releasedQuorate('0.4.0'));
-    expect((await clientOf(server).range({ key: 'k', range_end: 'l' })).kvs).toHaveLength(2000);
-    await fill(server, 2000, 10);
-    await server.replaceWith(quorateCommand());
-    const estimate = await counted(server);
-    expect(estimate / bytes).toBeGreaterThan(2);
-    expect(estimate / bytes).toBeLessThan(2.3);
-    await fill(server, 2000, 10);
-    expect(((await counted(server)) - estimate) / bytes).toBeCloseTo(1, 1);
-  },
-);
+// 0.5.0 ran fill() and stored the count. After a rollback, 0.4.0 ran fill() again, and did not update the count.
+test('the writes of a release that ignored the stored count are counted', async () => {
+  const fresh = await startQuorate();
+  onTestFinished(() => fresh.stop());
+  await fill(fresh, 2000, 10);
+  const bytes = await counted(fresh);
+
+  const dir = mkdtempSync(join(tmpdir(), 'stale-count-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  unpack(join(STATES, '0.4.0-stale-count.tar.gz'), dir);
+  const server = await startQuorate({ dataDir: join(dir, 'data') });
+  onTestFinished(() => server.stop());
+  const estimate = await counted(server);
+  expect(estimate / bytes).toBeGreaterThan(2);
+  expect(estimate / bytes).toBeLessThan(2.3);
+  await fill(server, 2000, 10);
+  expect(((await counted(server)) - estimate) / bytes).toBeCloseTo(1, 1);
+});

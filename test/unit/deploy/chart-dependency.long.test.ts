@@ -10,7 +10,7 @@ import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { QUORATE_VERSION } from '#adapters/config/version.ts';
 import { lacks, program } from '../../support/needs.ts';
 import { CHART, writeParentChart } from '../../support/parent-chart.ts';
-import { releaseCommit, releasedTree } from '../../support/released-quorate.ts';
+import { releaseCommit, releasedChart } from '../../support/released-quorate.ts';
 
 const NAME = 'app.kubernetes.io/name';
 const NAMED = { matchLabels: { [NAME]: 'shop-etcd' } };
@@ -74,8 +74,7 @@ describe.skipIf(lacks(program('helm')))('the chart', () => {
     let reused: string;
 
     beforeAll(async () => {
-      released = join(dir, 'released/quorate');
-      cpSync(join(await releasedTree('0.5.0'), 'deploy/helm/quorate'), released, { recursive: true });
+      released = await releasedChart('0.5.0', join(dir, 'released'));
       // The default image follows appVersion, and is meant to change.
       const metadata = join(released, 'Chart.yaml');
       writeFileSync(

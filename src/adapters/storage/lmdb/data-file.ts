@@ -45,7 +45,6 @@ export function openDataFile(options: DataFileOptions): Environment {
   }
   const environment = new Environment({ ...options, path: temporaryPath(path) });
   try {
-    environment.primeFreePages();
     installTemporary(path);
     syncDirectorySync(path);
   } catch (error) {
@@ -99,7 +98,6 @@ async function copyAndInstall(
   signal.throwIfAborted();
   // LMDB trusts the metadata that it opens.
   checkDataFile(path, 'write');
-  primeCopy({ ...options, path });
   await promisify(syncAndCheck)(path, rewriting);
   signal.throwIfAborted();
   const rewritten = installCopy(options);
@@ -133,16 +131,6 @@ export interface RewrittenFile {
   readonly environment: Environment;
   /** Closes the former environment and frees its file. It must have no readers left. */
   retire(former: Environment): void;
-}
-
-/** Unsynced: the file is synced as a whole afterwards, off this thread. */
-function primeCopy(options: DataFileOptions): void {
-  const environment = new Environment({ ...options, noSync: true });
-  try {
-    environment.primeFreePages();
-  } finally {
-    environment.close();
-  }
 }
 
 function installCopy(options: DataFileOptions): RewrittenFile {

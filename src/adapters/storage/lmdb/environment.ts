@@ -157,23 +157,6 @@ export class Environment {
     this.#reserve.release();
   }
 
-  /**
-   * Makes the free-page table non-empty. Called once for a new or newly copied file.
-   *
-   * If the table is empty and a commit frees a few hundred pages, the package's LMDB reads an empty page and crashes. A
-   * non-empty table stays so, because each commit adds a row that only a later commit can remove.
-   */
-  primeFreePages(): void {
-    let table: NativeDbi | undefined;
-    this.#reserve.prepareSync(this.#usage);
-    this.#change(() => {
-      table = new native.Dbi(this.#env, DBI_CREATE, 'temporary', KEY_TYPE_BINARY);
-    });
-    this.#change(() => table?.drop());
-    this.#committed();
-    this.#reserve.release();
-  }
-
   close(): void {
     assert(this.activeTxns === 0, 'database file closed under open views', { activeTxns: this.activeTxns });
     for (const txn of this.#idleTxns) txn.abort();
@@ -233,7 +216,7 @@ export class Environment {
     const native = {
       path: options.path,
       keyBytes: Buffer.from(keyBuffer.buffer),
-      maxDbs: STORED_TABLES.length + 1,
+      maxDbs: STORED_TABLES.length,
       maxReaders: READERS_MAX,
       mapSize: fittingMapBytes(options.path, options.mapSizeBytes),
       permissionsMode: FILE_MODE,

@@ -99,13 +99,6 @@ export class FileReserve {
       });
   }
 
-  /** As prepare(), for a few commits without rows. */
-  prepareSync({ pageBytes }: FileUsage): void {
-    const end = this.#end + TREE_PAGES * pageBytes;
-    writeZerosSync(this.#fd, this.#end, end);
-    this.#end = end;
-  }
-
   /** Frees what a failed write left after the reserve, because the WAL needs the space. Ignores errors. */
   dropExcess(done: () => void): void {
     ftruncate(this.#fd, this.#end, () => done());

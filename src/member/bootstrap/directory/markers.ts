@@ -90,7 +90,7 @@ export const MARKERS: MarkerTable = {
 const ROLLED_BACK = /^rolled back in term (\d+)(?:, from entry (\d+) of term (\d+))?$/;
 const VOTE_FLOOR = /^new voter, from entry (\d+) of term (\d+)$/;
 
-/** Every certain loss is written as a rollback, for which releases up to 0.4.0 ask the peers for the member's role. */
+/** Every certain loss is written as a rollback. */
 function encodeRejoining({ isCertain, rollbackTerm = 0, discardedEnd, voteFloor }: RejoiningMark): string {
   const end = isCertain ? discardedEnd : voteFloor;
   const from = end === undefined ? '' : `, from entry ${end.index} of term ${end.term}`;

@@ -8,7 +8,7 @@
  * - `member/` is created or replaced only under the outer lock.
  *
  * The outer lock is released as soon as the member's locks are held. Only a process that is killed before then, as in a
- * restore, leaves its file behind. etcdutl and earlier releases refuse to restore there until it is removed.
+ * restore, leaves its file behind. etcdutl refuses to restore there until it is removed.
  */
 import { assert, must } from '#core/base/assert.ts';
 import type { Clock } from '#core/ports/clock.ts';

@@ -86,10 +86,7 @@ function stageOf({ files, dataDir, snapDir }: Directory, state: DirectoryState):
   const has = (name: string): boolean => files.exists(join(snapDir, name));
   const own = state.database;
   if (own === FORMAT_1_FILE) {
-    throw new Error(
-      `${dataDir} has storage format 1, on which earlier releases start without a conversion. ` +
-        'To convert it for etcd, start this release on it once',
-    );
+    throw new Error(`${dataDir} has storage format 1: start this release on it once, and repeat this command`);
   }
   if (own === UPGRADE_FILE) throw startOnce(`the upgrade of ${dataDir} to storage format 2 was interrupted`);
   if (state.etcdDatabase !== 'none') {

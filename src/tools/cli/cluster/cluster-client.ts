@@ -255,7 +255,7 @@ function statusOf(url: string, status: rpc.StatusResponse): MemberStatus {
 
 function releaseOf(scrape: Scrape | undefined, etcdVersion: string): string {
   if (scrape === undefined || !isQuorate(scrape)) return `etcd ${etcdVersion}${scrape === undefined ? ' API' : ''}`;
-  return `quorate ${scrape.metrics.get('quorate_build_info')?.[0]?.labels['version'] ?? '0.3.0 or earlier'}`;
+  return `quorate ${scrape.metrics.get('quorate_build_info')?.[0]?.labels['version'] ?? 'of an unknown release'}`;
 }
 
 export function listedOf({ id, name, peerURLs, clientURLs, isLearner }: Member): ListedMember {

@@ -10,11 +10,6 @@ import { DIRECTORY_OPTIONS, directoryOf } from './directory-options.ts';
 
 /** The oldest etcd that quorate supports. */
 const OLDEST_ETCD = '3.5.0';
-/** The earlier releases of quorate, oldest first, and the highest cluster version that each accepts. */
-const RELEASES = [
-  { release: '0.1.0', clusterVersion: '3.6.0' },
-  { release: '0.2.0', clusterVersion: '3.7.0' },
-];
 
 /** `ended` receives the exit code. */
 export function toEtcdCommand(
@@ -43,11 +38,9 @@ function resultText(dataDir: string, { isChanged, clusterVersion }: ConvertedDir
   if (!isChanged) return `${dataDir} already has etcd's layout.`;
   // etcd exits if the cluster version, or the storage version that follows it, is higher than its own.
   const version = storageVersionOf(clusterVersion) ?? OLDEST_ETCD;
-  const oldest = RELEASES.find((each) => minorOf(each.clusterVersion) >= minorOf(version));
-  const quorate = oldest === undefined ? 'this release of quorate' : `quorate ${oldest.release}`;
   const lines = [
     `Converted ${dataDir} to etcd's layout.`,
-    `etcd ${shortVersion(version)} or newer, and ${quorate} or newer, can start on it.`,
+    `etcd ${shortVersion(version)} or newer can start on it, and so can this release of quorate.`,
   ];
   if (minorOf(version) > minorOf(OLDEST_ETCD)) {
     lines.push(

@@ -36,7 +36,7 @@ export function usageText(report: UsageReport): string {
     .join('\n\n');
 }
 
-function problems({ alarms = [], database, quotas = [], warnings = [] }: UsageReport): string[] {
+function problems({ alarms, database, quotas = [], warnings = [] }: UsageReport): string[] {
   const isFull = database?.quotaBytes !== undefined && database.usedBytes >= database.quotaBytes;
   const fullPrefixes = new Set(quotas.filter(({ used, limit }) => used >= limit).map(({ prefix }) => prefix));
   return [

@@ -67,12 +67,7 @@ async function usage(args: Args, output: Output): Promise<string> {
   const intervalMs = Math.min(milliseconds({ interval: INTERVAL, ...args }, 'interval'), TIMER_MS_MAX);
   const { withConnection } = await import('../client/connection.ts');
   return withConnection(args, output, async (connection) => {
-    const frame = async (): Promise<string> => {
-      const report = await reportOfMember(connection, query);
-      if (report.alarms === undefined)
-        warnOfNoEffect(args, output, ['etcd-prefix'], 'on a member of an earlier release');
-      return format(report);
-    };
+    const frame = async (): Promise<string> => format(await reportOfMember(connection, query));
     if (args['watch'] !== true) return frame();
     await watch(frame, output, intervalMs, format === usageText && process.stdout.isTTY);
     return '';

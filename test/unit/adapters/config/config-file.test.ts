@@ -116,17 +116,15 @@ describe('configuration file keys', () => {
     expect(fileFailure('peer-transport-security: {allowed-cn: [a], allowed-hostname: [b]}')).toContain(
       '--peer-cert-allowed-cn=a and --peer-cert-allowed-hostname=b are mutually exclusive',
     );
-    expect(fileFailure('discovery-config: {endpoints: [a]}')).toContain(
+    expect(fileFailure('discovery-config: {client: {endpoints: [a]}}')).toContain(
       'both --discovery-token and --discovery-endpoints',
     );
     expect(fromFile('client-transport-security: {cert-file: "", auto-tls: false}').name).toBe('default');
     expect(fromFile('socket-options: {reuse-port: true}').reusePort).toBe(true);
   });
 
-  test.each([
-    ["etcd's layout", 'discovery-config: {token: t, client: {endpoints: [a], secure: {cacert: ca.pem}}}'],
-    ['the layout of 0.2.0', 'discovery-config: {token: t, endpoints: [a], secure: {cacert: ca.pem}}'],
-  ])('for discovery are read in %s', (_name, file) => {
+  test("for discovery are read in etcd's layout", () => {
+    const file = 'discovery-config: {token: t, client: {endpoints: [a], secure: {cacert: ca.pem}}}';
     expect(fromFile(file).discovery).toMatchObject({
       token: 't',
       endpoints: ['a'],

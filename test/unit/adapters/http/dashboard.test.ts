@@ -65,7 +65,7 @@ class Source implements ClusterSource {
   async usage(token: string | undefined, query: UsageQuery): Promise<UsageReport> {
     await this.permit(token);
     this.asked.push(JSON.stringify(query));
-    return { revision: 1, complete: true, prefixes: [], largestKeys: [], busiestKeys: [] };
+    return { alarms: [], revision: 1, complete: true, prefixes: [], largestKeys: [], busiestKeys: [] };
   }
 
   async firstKey(token: string | undefined, { key, rangeEnd }: FirstKeyRequest): Promise<KeyValue | undefined> {

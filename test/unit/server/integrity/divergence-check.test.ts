@@ -110,7 +110,7 @@ test('members that began with the empty state agree without a hash', async () =>
   expect([a.hashes, a.agreement.agreed]).toEqual([0, [2n, 3n]]);
 });
 
-test('a differing digest from an older peer that sends no baselines is logged, but is never confirmed to that peer or acted on', async () => {
+test('a differing digest that comes without baselines is logged, but is never confirmed to that peer or acted on', async () => {
   const [cluster, old, b] = threeMembers();
   old.isSilent = true;
   await cluster.start();

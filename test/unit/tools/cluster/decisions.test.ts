@@ -25,7 +25,7 @@ function up(name: string, connectedTo: string, more: Partial<MemberState> = {}):
     isLeader: false,
     isServing: true,
     etcdVersion: '3.7.4',
-    release: 'quorate 0.3.0',
+    release: 'quorate 0.7.0',
     connectedTo: connectedTo.split(''),
     clockOffsetMs: 0,
     ...more,

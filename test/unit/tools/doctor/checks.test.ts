@@ -212,12 +212,12 @@ test('a slow member gets a note with its main reason', () => {
   ]);
 });
 
-test('a check that an earlier release has no metrics for yields a note', () => {
-  const series = Object.fromEntries([RELEASE, INFO, age('start'), age('backup')].map((name) => [name, undefined]));
+test('a check that a member has no metrics for yields a note', () => {
+  const series = Object.fromEntries([INFO, age('start'), age('backup')].map((name) => [name, undefined]));
   const { problems, report } = examine({ all: { series, flags: { isComplete: false } } });
   expect(problems).toEqual([]);
   const notes = report.checks.filter(({ findings }) => findings.every(({ status }) => status === 'note'));
-  expect(notes.map(({ name }) => name)).toEqual(expect.arrayContaining(['restart', 'settings', 'versions', 'backup']));
+  expect(notes.map(({ name }) => name)).toEqual(expect.arrayContaining(['restart', 'settings', 'backup']));
 });
 
 test.for<[string, Record<string, Change>, RegExp]>([
@@ -225,6 +225,11 @@ test.for<[string, Record<string, Change>, RegExp]>([
     'followers that are disconnected from each other',
     { b: { series: { [link('c')]: 0 } }, c: { series: { [link('b')]: 0 } } },
     /^warning fault-tolerance .*b and c are not connected/,
+  ],
+  [
+    'a release before the oldest supported peer',
+    { b: { series: { [RELEASE]: undefined, 'quorate_build_info{version="0.6.0"}': 1 } } },
+    /^warning versions \[b\] quorate 0\.6\.0 is not supported as a peer/,
   ],
   ['a stalled voter', { b: { series: { quorate_disk_stalled: 1 } } }, /^warning fault-tolerance .*none may fail/],
   [

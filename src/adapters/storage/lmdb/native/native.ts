@@ -60,7 +60,6 @@ export interface NativeDbi {
   readonly dbi: number;
   stat(): NativeStat;
   /** Deletes it, in the write transaction of its environment. */
-  drop(): void;
 }
 
 /** A read transaction. */
