@@ -10,6 +10,7 @@ import type { Logger } from '#core/ports/logger.ts';
 import { RequestQueue } from '#server/callers/request-queue.ts';
 import { listenHost } from '#server/listen-host.ts';
 import { LISTEN_BACKLOG, tuneSocket } from '#server/socket-options.ts';
+import { removeStaleSocket } from '#server/stale-socket.ts';
 import { BodyEndedError } from './body-reader.ts';
 import { HttpFailure, respondError } from './http-response.ts';
 import { parsePeerAddress, type PeerAddress } from './peer-address.ts';
@@ -117,6 +118,7 @@ export class PeerServer {
   async #bind(server: Server, address: PeerAddress): Promise<void> {
     const { urls, reusePort = false } = this.#options;
     const all = urls.map(parsePeerAddress).filter((other) => other !== undefined && 'host' in other);
+    if ('path' in address) removeStaleSocket(address.path);
     const target =
       'path' in address ? address : { port: address.port, host: await listenHost(address, all), reusePort };
     await new Promise<void>((resolve, reject) => {

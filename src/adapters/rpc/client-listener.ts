@@ -11,6 +11,7 @@ import type { Logger } from '#core/ports/logger.ts';
 import type { MemoryPool } from '#server/callers/memory-pool.ts';
 import { Refusals } from '#server/callers/refusals.ts';
 import { tuneSocket } from '#server/socket-options.ts';
+import { removeStaleSocket } from '#server/stale-socket.ts';
 import type { ConnectionSink, ListenerTls } from './connection.ts';
 import { type ListenAddress, openListeningSockets } from './listening-sockets.ts';
 
@@ -202,9 +203,4 @@ function openFilesMax(): number {
   } catch {
     return Infinity;
   }
-}
-
-/** Removes a socket file left by a killed server. The data directory lock protects the socket of a running server. */
-function removeStaleSocket(path: string): void {
-  if (fs.existsSync(path) && fs.statSync(path).isSocket()) fs.unlinkSync(path);
 }
