@@ -22,12 +22,14 @@ const WEIGHTS = {
   /** JobRunner, and WriteScheduler for large responses. A put needs several iterations, and waits for them in each. */
   jobs: 1,
   responses: 1,
+  /** PrintSlices, for the gateway's long responses. They get as much time as they have waited for. */
+  printing: 4,
 };
 const WEIGHT_SUM = Object.values(WEIGHTS).reduce((sum, weight) => sum + weight);
 /** The budget per millisecond outside slices. */
-const BUDGET_FACTOR = 5;
-const BUDGET_MS_MIN = 5;
-const BUDGET_MS_MAX = 60;
+const BUDGET_FACTOR = 6;
+const BUDGET_MS_MIN = 6;
+const BUDGET_MS_MAX = 72;
 
 export type Task = keyof typeof WEIGHTS;
 

@@ -131,7 +131,7 @@ export class FrontEnd {
     const dashboard = config.enableUi ? this.#makeDashboard(deps, kv, maintenance) : undefined;
     const access = accessOptions(deps);
     const gateway = config.httpAccess.gateway
-      ? new LazyGateway(this.#dispatcher, { pool, access, callsMax: config.maxConcurrentStreams })
+      ? new LazyGateway(this.#dispatcher, { pool, time: member.time, access, callsMax: config.maxConcurrentStreams })
       : undefined;
     this.#gateway = gateway;
     const { health, metrics } = monitoring.endpoints;

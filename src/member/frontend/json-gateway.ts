@@ -8,10 +8,12 @@ import type { WebSocketGateway } from '#adapters/http/gateway/web-socket.ts';
 import type { HttpRequest, HttpResponse } from '#adapters/http/http-message.ts';
 import type { WebSocketHandler } from '#adapters/http/http-server.ts';
 import type { Dispatcher } from '#adapters/rpc/dispatcher.ts';
+import type { TimeBudget } from '#core/ports/time-budget.ts';
 import type { MemoryPool } from '#server/callers/memory-pool.ts';
 
 export interface GatewayOptions {
   readonly pool: MemoryPool;
+  readonly time: TimeBudget;
   readonly access: AccessOptions;
   /** Limit on concurrent calls. Further calls wait. */
   readonly callsMax: number;
@@ -55,7 +57,7 @@ export class LazyGateway implements WebSocketHandler {
 
   #load(): Promise<JsonGateway> {
     this.#gateway ??= import('#adapters/http/gateway/gateway.ts').then(
-      (loaded) => new loaded.JsonGateway(this.#calls, this.#options.pool, this.#options.callsMax),
+      (loaded) => new loaded.JsonGateway(this.#calls, this.#options.pool, this.#options.callsMax, this.#options.time),
     );
     return this.#gateway;
   }

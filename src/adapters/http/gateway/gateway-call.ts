@@ -6,6 +6,7 @@ import type { MemoryPool } from '#server/callers/memory-pool.ts';
 import { ExchangeMemory } from '../exchange-memory.ts';
 import type { HttpRequest } from '../http-message.ts';
 import type { GatewayCalls, GatewayReceiver, GatewayTransportCall, ResponseMessage, Segmented } from './ports.ts';
+import type { PrintSlices } from './print-slices.ts';
 import { InvalidArgument, StatusError, type Status } from './status.ts';
 
 /** The receiver is notified when the backlog falls to this size and to 0, as with the gRPC transports. */
@@ -19,6 +20,7 @@ export class GatewayCall implements GatewayTransportCall {
   readonly timeoutMs: number | undefined;
   /** Holds each segment of a response until the reader of next() calls release(). */
   readonly memory: ExchangeMemory;
+  readonly slices: PrintSlices;
   /** Whether next() returns the chunks of one message. */
   isChunked = false;
   readonly #laneOf: (responseBytes: number) => Lane;
@@ -35,7 +37,8 @@ export class GatewayCall implements GatewayTransportCall {
   readonly #waiting = new Set<() => void>();
 
   /** The call must be closed. Throws StatusError. */
-  constructor(request: HttpRequest, pool: MemoryPool, isBidirectional: boolean) {
+  constructor(request: HttpRequest, pool: MemoryPool, slices: PrintSlices, isBidirectional: boolean) {
+    this.slices = slices;
     this.#request = request;
     this.timeoutMs = timeoutOf(request.header('grpc-timeout'));
     this.#laneOf = (bytes) => (isBidirectional ? pool.events : pool.laneOfResponse(bytes, this.isChunked));

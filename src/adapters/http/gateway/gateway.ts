@@ -8,6 +8,7 @@ import { ALL_SERVICES } from '#core/gen/services.ts';
 import type { Permit } from '#server/callers/lane.ts';
 import { REQUEST_COPIES, type MemoryPool } from '#server/callers/memory-pool.ts';
 import { TIMER_MS_MAX } from '#core/ports/clock.ts';
+import type { TimeBudget } from '#core/ports/time-budget.ts';
 import type { ExchangeMemory } from '../exchange-memory.ts';
 import type { HttpRequest, HttpResponse } from '../http-message.ts';
 import { Semaphore } from '#server/semaphore.ts';
@@ -16,6 +17,7 @@ import { GrowingBuffer } from '#server/callers/growing-buffer.ts';
 import { JsonScanner, JsonSyntaxError } from './json-scanner.ts';
 import { GATEWAY_PATHS } from './paths.ts';
 import type { GatewayCalls, GatewayReceiver } from './ports.ts';
+import { PrintSlices } from './print-slices.ts';
 import { decodeRequest, RequestError } from './request-decoder.ts';
 import { errorLine, streamBody, unaryBody } from './response-body.ts';
 import { messageSchema, type MessageSchema } from './schema.ts';
@@ -56,13 +58,15 @@ export class JsonGateway {
   /** Longer bodies are refused. */
   readonly bodyBytesMax: number;
   readonly #pool: MemoryPool;
+  readonly #slices: PrintSlices;
   /** --max-concurrent-streams applies to all calls together, because etcd's gateway sends them over one connection. */
   readonly #slots: Semaphore;
   /** Promise chain that admits one large body per event-loop iteration. */
   #decoded: Promise<void> = Promise.resolve();
 
   /** `callsMax` limits concurrent calls. Further calls wait. */
-  constructor(calls: GatewayCalls, pool: MemoryPool, callsMax: number) {
+  constructor(calls: GatewayCalls, pool: MemoryPool, callsMax: number, time: TimeBudget) {
+    this.#slices = new PrintSlices(time);
     this.#slots = new Semaphore(callsMax);
     this.#calls = calls;
     this.#pool = pool;
@@ -81,7 +85,7 @@ export class JsonGateway {
       const route = this.#routes.get(request.path.slice(PREFIX.length));
       if (route === undefined) throw new StatusError(NotFound, 'Not Found');
       if (request.method !== 'POST') throw new StatusError(Unimplemented, 'Method Not Allowed');
-      call = new GatewayCall(request, this.#pool, route.requestStream);
+      call = new GatewayCall(request, this.#pool, this.#slices, route.requestStream);
       await this.#begin(route, request, call);
       return await responseOf(route, call);
     } catch (error) {

@@ -2,7 +2,6 @@
 import { goJson, type BodyPart } from '../http-message.ts';
 import type { GatewayCall } from './gateway-call.ts';
 import type { ResponseMessage } from './ports.ts';
-import { PrintSlices } from './print-slices.ts';
 import { ResponsePrinter } from './response-printer.ts';
 import type { MessageSchema } from './schema.ts';
 import { httpStatusOf, StatusError, type Status } from './status.ts';
@@ -11,9 +10,6 @@ import { httpStatusOf, StatusError, type Status } from './status.ts';
 const SHORT_BYTES_MAX = 48 * 1024;
 /** What printing a longer one holds: a piece as text and as bytes, and the one before it in the socket. */
 const WINDOW_BYTES = 64 * 1024;
-
-/** The members of one process share its event loop. */
-const slices = new PrintSlices();
 
 /** Prints a space after each comma, as some etcd builds do. Go's protojson does not guarantee its whitespace. */
 const unaryPrinter = new ResponsePrinter({ separator: ', ', quote: (text) => JSON.stringify(text) });
@@ -97,7 +93,7 @@ function* takeSegments(call: GatewayCall, { segments }: ResponseMessage): Genera
   }
 }
 
-async function* inSlices({ memory }: GatewayCall, texts: AsyncIterable<string>): AsyncGenerator<string> {
+async function* inSlices({ memory, slices }: GatewayCall, texts: AsyncIterable<string>): AsyncGenerator<string> {
   for await (const text of texts) {
     yield text;
     if (!slices.isSpent()) continue;

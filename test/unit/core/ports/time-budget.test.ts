@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { shortestSliceMs, TimeBudget } from '#core/ports/time-budget.ts';
 
 test.each([
-  [0, 5],
-  [4, 20],
-  [1000, 60],
+  [0, 6],
+  [4, 24],
+  [1000, 72],
 ])(
   'beside %d ms of requests, the slices of all tasks take %d ms, and do not lengthen each other',
   (requestsMs, sumMs) => {
@@ -12,7 +12,7 @@ test.each([
     let nowMs = 0;
     const iterate = (): number => {
       const startMs = (nowMs += requestsMs);
-      for (const task of ['apply', 'events', 'catchUp', 'commit', 'jobs', 'responses'] as const)
+      for (const task of ['apply', 'events', 'catchUp', 'commit', 'jobs', 'responses', 'printing'] as const)
         budget.spent(nowMs, (nowMs += budget.sliceMs(task, nowMs)));
       return nowMs - startMs;
     };

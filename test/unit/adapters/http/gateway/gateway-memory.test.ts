@@ -13,6 +13,7 @@ import { FramedBlock, GAP_BYTES, PAYLOAD_BYTES } from '#core/base/framed-block.t
 import { shareAmong } from '#core/base/shared-memory.ts';
 import { encodeEvent, encodeKeyValue } from '#core/gen/mvccpb.ts';
 import { encodePutResponse, encodeRangeResponse, encodeWatchResponse } from '#core/gen/rpc.ts';
+import { TimeBudget } from '#core/ports/time-budget.ts';
 import { MemoryPool } from '#server/callers/memory-pool.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 
@@ -27,7 +28,7 @@ function rig(callsMax: number, hasLength = true, poolBytes = 16 * MIB) {
     calls.push(call);
     return { message() {}, halfClosed() {}, reset() {}, drained() {} };
   };
-  const gateway = new JsonGateway({ maxReceiveBytes: 2 * MIB, open }, pool, callsMax);
+  const gateway = new JsonGateway({ maxReceiveBytes: 2 * MIB, open }, pool, callsMax, new TimeBudget());
   const put = (valueChars: number, path = '/v3/kv/put', client: Partial<HttpRequest> = {}): Promise<HttpResponse> => {
     const json = Buffer.from(`{"value":"${'A'.repeat(valueChars)}"}`);
     async function* body(): AsyncGenerator<Uint8Array> {
