@@ -1,6 +1,4 @@
 /** What counts against the quota, beside etcd and in a database whose stored count is stale. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { STATES, unpack } from '../../releases/archive.ts';
@@ -11,6 +9,7 @@ import { RawClient } from '../../support/raw-client.ts';
 import { startEtcd } from '../../support/real-etcd.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const KEYS_PER_TXN = 50;
 
@@ -69,8 +68,7 @@ test('the writes of a release that ignored the stored count are counted', async 
   await fill(fresh, 2000, 10);
   const bytes = await counted(fresh);
 
-  const dir = mkdtempSync(join(tmpdir(), 'stale-count-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const dir = tempDir('stale-count-');
   unpack(join(STATES, '0.4.0-stale-count.tar.gz'), dir);
   const server = await startQuorate({ dataDir: join(dir, 'data') });
   onTestFinished(() => server.stop());
