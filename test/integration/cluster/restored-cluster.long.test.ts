@@ -196,7 +196,7 @@ describe.skipIf(lacks(LINUX))(
     }
 
     test('cannot be made leader until it is restarted with an empty directory and has recovered all keys', async () => {
-      const work = mkdtempSync(join(dir, 'lacking-'));
+      const work = tempDir('lacking-');
       unpack(join(STATES, '0.1.0-lacking-member.tar.gz'), work);
       const [complete, lacking] = await Promise.all([startRecorded(work, 'complete'), startRecorded(work, 'lacking')]);
       const leader = async (): Promise<bigint> => (await complete.client.status()).leader;
