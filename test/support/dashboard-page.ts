@@ -115,3 +115,8 @@ export async function logIn(page: Page, user: string): Promise<void> {
   await page.getByRole('button', { name: 'Log in' }).click();
   await expectText(page.locator('.user'), user);
 }
+
+/** What a chart has drawn. */
+export function picture(chart: Locator): Promise<string> {
+  return chart.locator('canvas').evaluate((canvas: unknown) => (canvas as { toDataURL(): string }).toDataURL());
+}

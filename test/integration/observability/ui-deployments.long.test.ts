@@ -1,8 +1,9 @@
-/** The dashboard in a real browser, with proxies, certificates, an etcd member, backups and outages. */
+/** The dashboard in a real browser, with proxies, certificates, an etcd member, backups, quotas and outages. */
 import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { gzipSync } from 'node:zlib';
 import type { BrowserContextOptions } from 'playwright-core';
 import { credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -15,15 +16,20 @@ import {
   expectTexts,
   FAILED_REQUEST,
   follow,
-  region,
   ignoreErrors,
+  leavePages,
   logIn,
   open,
+  picture,
+  press,
+  region,
   rows,
   SOON,
   withBrowser,
 } from '../../support/dashboard-page.ts';
 import { freePort } from '../../support/free-port.ts';
+import { http } from '../../support/http.ts';
+import { storedObject } from '../../support/kubernetes-values.ts';
 import { ETCD, lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
@@ -311,4 +317,126 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a member that writes a backup'
     await expect.poll(healthAfterPoll, SOON).toBe('no response');
     expect(await page.locator('.overview.stale').count()).toBe(1);
   });
+});
+
+describe.skipIf(lacks(BROWSER))('the dashboard of a store that fills up', () => {
+  const widgets = '/registry/example.com/widgets/';
+  const markup = '/<img src=x onerror=alert(1)>/';
+  let server: ServerProcess;
+  let client: RawClient;
+
+  beforeAll(async () => {
+    server = await startQuorate({ flags: ['--enable-ui', `--prefix-quota=${widgets}=130keys`], readyTimeoutMs });
+    client = new RawClient(server.endpoint);
+    const managers = [{ manager: '<b>operator</b>', timeSeconds: 1 }];
+    const value = storedObject({ apiVersion: 'example.com/v1', kind: 'Widget', name: 'w', managers });
+    const keys = Array.from({ length: 130 }, (_, n) => `${widgets}${n < 120 ? 'shop' : 'test'}/w-${n}`);
+    await Promise.all(keys.map((key) => client.put({ key, value })));
+    await client.put({ key: `${markup}k`, value: 'x'.repeat(5000) });
+    await client.put({ key: '/registry/secrets/shop/db', value: 'k8s:enc:aescbc:v1:key1:\x01\x02' });
+    await client.put({ key: '/registry/secrets/shop/packed', value: gzipSync('hunter2') });
+  });
+  afterAll(async () => {
+    client?.close();
+    await server?.stop();
+  });
+
+  test('the usage tree sorts and expands, and its chart follows a growing prefix', async () => {
+    const page = await open(`${server.clientUrl}/ui/#/usage`);
+    const tree = page.getByRole('region', { name: 'Prefixes' });
+    const names = (): Promise<string[]> => tree.locator('a').allTextContents();
+    await expect.poll(names, SOON).toEqual([widgets, markup, '/registry/secrets/']);
+    await tree.getByRole('button', { name: 'Keys', exact: true }).click();
+    await expect.poll(names, SOON).toEqual([widgets, '/registry/secrets/', markup]);
+    await tree.getByRole('button', { name: `Prefixes in ${widgets}` }).click();
+    const expanded = [widgets, 'shop/', 'test/', '/registry/secrets/', markup];
+    await expect.poll(names, SOON).toEqual(expanded);
+    await page.reload();
+    await expect.poll(names, SOON).toEqual(expanded);
+    expect(await tree.locator('[data-label=Keys]').allTextContents()).toEqual(['130', '120', '10', '2', '1']);
+    await expectText(rows(page, 'Quotas'), /130 keys130 keysrejects new keys$/);
+    await expectText(rows(page, 'Largest keys').first(), `${markup}k`);
+    await expectText(rows(page, 'Largest keys').nth(1), /<b>operator<\/b>$/);
+    expect(await page.locator('main img, main b').count()).toBe(0);
+
+    const chart = page.getByRole('region', { name: 'Size', exact: true });
+    const before = await picture(chart);
+    // The refresh moves this row, which must keep the focus.
+    await press(page, 'Size');
+    await expect.poll(names, SOON).toEqual([widgets, 'shop/', 'test/', markup, '/registry/secrets/']);
+    await tree.getByRole('link', { name: markup }).focus();
+    await client.put({ key: `${markup}k`, value: 'x'.repeat(1024 ** 2) });
+    await expectText(page.locator('.summary'), `Fastest growing: ${markup}`);
+    await expectText(chart.locator('.entry', { hasText: markup }).locator('.value'), '1.05 MB');
+    await expect.poll(() => picture(chart), SOON).not.toBe(before);
+    await expectText(rows(page, 'Most updated keys'), `${markup}k`);
+    expect([(await names())[0], await page.locator(':focus').textContent()]).toEqual([markup, markup]);
+    await tree.getByRole('link', { name: 'test/' }).click();
+    await expectText(page.getByRole('region', { name: 'Keys' }).getByRole('status'), /^1–10 of 10 /);
+  });
+
+  test('every page shows an alarm and a full quota at the top', async () => {
+    const page = await open(`${server.clientUrl}/ui/#/usage?prefix=${widgets}shop/`);
+    await expectText(page.getByRole('region', { name: 'Prefixes' }).locator('[data-label=Keys]'), '120');
+    await client.alarm({ action: 'ACTIVATE', alarm: 'NOSPACE', memberID: 7n });
+    for (const name of ['Overview', 'Usage', 'Keys', 'Watch']) {
+      await page.getByRole('link', { name, exact: true }).click();
+      await expectText(page.getByRole('alert').first(), /^Alarm: NOSPACE on 7\..* Quota full: .*widgets\/$/);
+    }
+    await client.alarm({ action: 'DEACTIVATE', alarm: 'NOSPACE', memberID: 7n });
+    await expectText(page.getByRole('alert').first(), /^Quota full/);
+  });
+
+  test('the key browser descends by prefix, and labels encrypted and compressed values', async () => {
+    const page = await open(`${server.clientUrl}/ui/#/keys`);
+    const listed = (): Promise<string[]> => rows(page, 'Keys').locator('.key').allTextContents();
+    await expect.poll(listed, SOON).toEqual([`${markup}1 key`, '/registry/132 keys']);
+    await page.getByRole('link', { name: '/registry/' }).click();
+    await expect.poll(listed, SOON).toEqual(['/registry/example.com/130 keys', '/registry/secrets/2 keys']);
+    await page.getByRole('link', { name: '/registry/secrets/' }).click();
+    await page.getByRole('link', { name: '/registry/secrets/shop/' }).click();
+    const encrypted = 'Encrypted by the API server (aescbc v1, key1)';
+    await expect
+      .poll(() => rows(page, 'Keys').locator('.about').allTextContents(), SOON)
+      .toEqual([encrypted, 'Compressed (gzip)']);
+    await page.getByRole('link', { name: '/shop/db' }).click();
+    await expectText(page.getByRole('region', { name: 'Key', exact: true }).locator('.object'), encrypted);
+    await page.getByRole('navigation', { name: 'Folders' }).getByRole('link', { name: '/registry/' }).click();
+    await expect.poll(() => rows(page, 'Keys').count(), SOON).toBe(2);
+    await page.getByLabel('Flat list').check();
+    await expectText(page.getByRole('region', { name: 'Keys' }).getByRole('status'), /^1–50 of 132 at revision/);
+  });
+});
+
+describe('the dashboard', () => {
+  test('is not served unless it is enabled', async () => {
+    const server = await startQuorate({ readyTimeoutMs });
+    try {
+      for (const path of ['/ui', '/ui/', '/ui/app.js', '/ui/api/cluster']) {
+        expect(await http(server.clientUrl + path)).toMatchObject({ status: 404 });
+      }
+    } finally {
+      await server.stop();
+    }
+  });
+
+  test.skipIf(lacks(BROWSER))(
+    'without the gRPC gateway, shows members on client and metrics URLs, and its Keys page asks for --enable-grpc-gateway',
+    async () => {
+      const metrics = `http://127.0.0.1:${await freePort()}`;
+      const flags = ['--enable-ui', '--enable-grpc-gateway=false', `--listen-metrics-urls=${metrics}`];
+      const server = await startQuorate({ flags, readyTimeoutMs });
+      try {
+        for (const base of [metrics, server.clientUrl]) {
+          const page = await open(`${base}/ui/`);
+          await expect.poll(() => rows(page, 'Members').count(), SOON).toBe(1);
+          await page.getByRole('link', { name: 'Keys' }).click();
+          await expectText(page.locator('.notice'), '--enable-grpc-gateway');
+        }
+      } finally {
+        await leavePages();
+        await server.stop();
+      }
+    },
+  );
 });

@@ -1,29 +1,30 @@
-/** The dashboard in a real browser, in front of real members. */
-import { gzipSync } from 'node:zlib';
-import type { Locator } from 'playwright-core';
+/** The dashboard in a real browser: its overview, its content security policy, and what each user sees. */
+import type { Route } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { AuthClient } from '../../support/auth-client.ts';
 import { BROWSER } from '../../support/browser.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import {
+  countWatches,
   expectText,
-  press,
+  expectTexts,
+  FAILED_REQUEST,
+  follow,
   ignoreErrors,
-  leavePages,
+  logIn,
   open,
+  picture,
+  press,
+  region,
   rows,
   SOON,
   withBrowser,
 } from '../../support/dashboard-page.ts';
-import { freePort } from '../../support/free-port.ts';
-import { http } from '../../support/http.ts';
-import { storedObject } from '../../support/kubernetes-values.ts';
 import { lacks } from '../../support/needs.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
-
-const readyTimeoutMs = 60_000;
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
@@ -123,128 +124,111 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a three-member cluster', () =>
   });
 });
 
-describe.skipIf(lacks(BROWSER))('the dashboard of a store that fills up', () => {
-  const widgets = '/registry/example.com/widgets/';
-  const markup = '/<img src=x onerror=alert(1)>/';
+describe.skipIf(lacks(BROWSER))('the dashboard with users', () => {
   let server: ServerProcess;
   let client: RawClient;
+  let root: AuthClient;
 
   beforeAll(async () => {
-    server = await startQuorate({ flags: ['--enable-ui', `--prefix-quota=${widgets}=130keys`], readyTimeoutMs });
+    server = await startQuorate({ flags: ['--enable-ui'] });
     client = new RawClient(server.endpoint);
-    const managers = [{ manager: '<b>operator</b>', timeSeconds: 1 }];
-    const value = storedObject({ apiVersion: 'example.com/v1', kind: 'Widget', name: 'w', managers });
-    const keys = Array.from({ length: 130 }, (_, n) => `${widgets}${n < 120 ? 'shop' : 'test'}/w-${n}`);
-    await Promise.all(keys.map((key) => client.put({ key, value })));
-    await client.put({ key: `${markup}k`, value: 'x'.repeat(5000) });
-    await client.put({ key: '/registry/secrets/shop/db', value: 'k8s:enc:aescbc:v1:key1:\x01\x02' });
-    await client.put({ key: '/registry/secrets/shop/packed', value: gzipSync('hunter2') });
+    await client.put({ key: '/secret/a', value: 'for nobody' });
+    await client.put({ key: '/mine/a', value: 'for ann' });
+    const anonymous = new AuthClient(client);
+    await anonymous.addUser('ann', 'annpw');
+    await anonymous.give('ann', 'mine', { permType: 'READ', key: '/mine/', range_end: '/mine0' });
+    await anonymous.enableWithRoot('rootpw');
+    root = await anonymous.login('root', 'rootpw');
   });
   afterAll(async () => {
     client?.close();
     await server?.stop();
   });
 
-  test('the usage tree sorts and expands, and its chart follows a growing prefix', async () => {
-    const page = await open(`${server.clientUrl}/ui/#/usage`);
-    const tree = page.getByRole('region', { name: 'Prefixes' });
-    const names = (): Promise<string[]> => tree.locator('a').allTextContents();
-    await expect.poll(names, SOON).toEqual([widgets, markup, '/registry/secrets/']);
-    await tree.getByRole('button', { name: 'Keys', exact: true }).click();
-    await expect.poll(names, SOON).toEqual([widgets, '/registry/secrets/', markup]);
-    await tree.getByRole('button', { name: `Prefixes in ${widgets}` }).click();
-    const expanded = [widgets, 'shop/', 'test/', '/registry/secrets/', markup];
-    await expect.poll(names, SOON).toEqual(expanded);
-    await page.reload();
-    await expect.poll(names, SOON).toEqual(expanded);
-    expect(await tree.locator('[data-label=Keys]').allTextContents()).toEqual(['130', '120', '10', '2', '1']);
-    await expectText(rows(page, 'Quotas'), /130 keys130 keysrejects new keys$/);
-    await expectText(rows(page, 'Largest keys').first(), `${markup}k`);
-    await expectText(rows(page, 'Largest keys').nth(1), /<b>operator<\/b>$/);
-    expect(await page.locator('main img, main b').count()).toBe(0);
+  test("shows the next user nothing of root's session, not even a stream or a late response", async () => {
+    const page = await open(`${server.clientUrl}/ui/`);
+    const watches = countWatches(page);
+    const goTo = (hash: string): Promise<unknown> => page.evaluate(`location.hash = '${hash}'`);
+    const everything = (): Promise<string> =>
+      page.evaluate(
+        `[location.href, document.body.outerHTML, ...[...document.querySelectorAll('input')].map((input) => input.value)].join()`,
+      );
+    await logIn(page, 'root');
+    await goTo('#/usage?prefix=/secret/');
+    await expectText(rows(page, 'Prefixes').first(), '/secret/');
+    await goTo('#/keys?prefix=/secret/');
+    await page.getByRole('link', { name: '/secret/a' }).click();
+    await expectText(page.locator('pre'), 'for nobody');
 
-    const chart = page.getByRole('region', { name: 'Size', exact: true });
-    const before = await picture(chart);
-    // The refresh moves this row, which must keep the focus.
-    await press(page, 'Size');
-    await expect.poll(names, SOON).toEqual([widgets, 'shop/', 'test/', markup, '/registry/secrets/']);
-    await tree.getByRole('link', { name: markup }).focus();
-    await client.put({ key: `${markup}k`, value: 'x'.repeat(1024 ** 2) });
-    await expectText(page.locator('.summary'), `Fastest growing: ${markup}`);
-    await expectText(chart.locator('.entry', { hasText: markup }).locator('.value'), '1.05 MB');
-    await expect.poll(() => picture(chart), SOON).not.toBe(before);
-    await expectText(rows(page, 'Most updated keys'), `${markup}k`);
-    expect([(await names())[0], await page.locator(':focus').textContent()]).toEqual([markup, markup]);
-    await tree.getByRole('link', { name: 'test/' }).click();
-    await expectText(page.getByRole('region', { name: 'Keys' }).getByRole('status'), /^1–10 of 10 /);
-  });
+    // This listing arrives after the logout.
+    const held = Promise.withResolvers<Route>();
+    await page.route('**/v3/kv/range', held.resolve, { times: 1 });
+    await page.getByRole('button', { name: 'Show', exact: true }).click();
+    const late = await held.promise;
 
-  test('every page shows an alarm and a full quota at the top', async () => {
-    const page = await open(`${server.clientUrl}/ui/#/usage?prefix=${widgets}shop/`);
-    await expectText(page.getByRole('region', { name: 'Prefixes' }).locator('[data-label=Keys]'), '120');
-    await client.alarm({ action: 'ACTIVATE', alarm: 'NOSPACE', memberID: 7n });
-    for (const name of ['Overview', 'Usage', 'Keys', 'Watch']) {
-      await page.getByRole('link', { name, exact: true }).click();
-      await expectText(page.getByRole('alert').first(), /^Alarm: NOSPACE on 7\..* Quota full: .*widgets\/$/);
-    }
-    await client.alarm({ action: 'DEACTIVATE', alarm: 'NOSPACE', memberID: 7n });
-    await expectText(page.getByRole('alert').first(), /^Quota full/);
-  });
-
-  test('the key browser descends by prefix, and labels encrypted and compressed values', async () => {
-    const page = await open(`${server.clientUrl}/ui/#/keys`);
-    const listed = (): Promise<string[]> => rows(page, 'Keys').locator('.key').allTextContents();
-    await expect.poll(listed, SOON).toEqual([`${markup}1 key`, '/registry/132 keys']);
-    await page.getByRole('link', { name: '/registry/' }).click();
-    await expect.poll(listed, SOON).toEqual(['/registry/example.com/130 keys', '/registry/secrets/2 keys']);
-    await page.getByRole('link', { name: '/registry/secrets/' }).click();
-    await page.getByRole('link', { name: '/registry/secrets/shop/' }).click();
-    const encrypted = 'Encrypted by the API server (aescbc v1, key1)';
+    await goTo('#/watch?key=/secret/b');
+    await expectText(page.getByRole('region', { name: 'Events' }).getByRole('status'), 'Watching');
+    await goTo('#/watch?key=/secret/a');
     await expect
-      .poll(() => rows(page, 'Keys').locator('.about').allTextContents(), SOON)
-      .toEqual([encrypted, 'Compressed (gzip)']);
-    await page.getByRole('link', { name: '/shop/db' }).click();
-    await expectText(page.getByRole('region', { name: 'Key', exact: true }).locator('.object'), encrypted);
-    await page.getByRole('navigation', { name: 'Folders' }).getByRole('link', { name: '/registry/' }).click();
-    await expect.poll(() => rows(page, 'Keys').count(), SOON).toBe(2);
-    await page.getByLabel('Flat list').check();
-    await expectText(page.getByRole('region', { name: 'Keys' }).getByRole('status'), /^1–50 of 132 at revision/);
-  });
-});
+      .poll(async () => {
+        await client.put({ key: '/secret/a', value: 'for nobody' }, root.options);
+        return rows(page, 'Events').count();
+      }, SOON)
+      .toBeGreaterThan(0);
+    expect(await page.getByRole('button', { name: 'Stop' }).count()).toBe(1);
+    await expect.poll(watches, SOON).toBe(1);
 
-describe('the dashboard', () => {
-  test('is not served unless it is enabled', async () => {
-    const server = await startQuorate({ readyTimeoutMs });
-    try {
-      for (const path of ['/ui', '/ui/', '/ui/app.js', '/ui/api/cluster']) {
-        expect(await http(server.clientUrl + path)).toMatchObject({ status: 404 });
-      }
-    } finally {
-      await server.stop();
+    await page.getByRole('button', { name: 'Log out' }).click();
+    await page.getByLabel('Password').waitFor();
+    await expect.poll(watches, SOON).toBe(0);
+    expect(await everything()).not.toMatch(/secret|for nobody/);
+    await logIn(page, 'ann');
+    const kvs = [{ key: btoa('/secret/late'), version: '1' }];
+    await late.fulfill({ json: { header: { revision: '3' }, kvs, count: '1' } });
+    await client.put({ key: '/secret/a', value: 'for nobody' }, root.options);
+    for (const [hash, main] of [
+      ['#/watch', 'watch'],
+      ['#/keys?rev=invalid', 'keys'],
+      ['#/usage', 'usage'],
+    ] as const) {
+      await goTo(hash);
+      await page.locator(`main.${main}`).waitFor();
+      expect(await everything(), hash).not.toMatch(/secret|for nobody/);
     }
+    ignoreErrors(page, /status of 40[013]/);
   });
 
-  test.skipIf(lacks(BROWSER))(
-    'without the gRPC gateway, shows members on client and metrics URLs, and its Keys page asks for --enable-grpc-gateway',
-    async () => {
-      const metrics = `http://127.0.0.1:${await freePort()}`;
-      const flags = ['--enable-ui', '--enable-grpc-gateway=false', `--listen-metrics-urls=${metrics}`];
-      const server = await startQuorate({ flags, readyTimeoutMs });
-      try {
-        for (const base of [metrics, server.clientUrl]) {
-          const page = await open(`${base}/ui/`);
-          await expect.poll(() => rows(page, 'Members').count(), SOON).toBe(1);
-          await page.getByRole('link', { name: 'Keys' }).click();
-          await expectText(page.locator('.notice'), '--enable-grpc-gateway');
-        }
-      } finally {
-        await leavePages();
-        await server.stop();
-      }
-    },
-  );
-});
+  test('begins each tab at the prefix that a user may read, and explains a refusal in plain words', async () => {
+    const page = await open(`${server.clientUrl}/ui/#/keys`);
+    await logIn(page, 'ann');
+    await expectTexts(rows(page, 'Keys').locator('a'), ['/mine/a']);
+    await follow(page, 'Usage');
+    await expectTexts(rows(page, 'Prefixes').locator('a'), ['/mine/']);
+    await follow(page, 'Watch');
+    await press(page, 'Start');
+    await expectText(region(page, 'Events').getByRole('status'), /^Watching/);
+    for (const hash of ['#/keys?prefix=/secret/', '#/usage?prefix=', '#/watch?key=/secret/a']) {
+      await page.goto(`${server.clientUrl}/ui/${hash}`);
+      await expectText(
+        page.locator(`main.${/\w+/.exec(hash)?.[0]}`).getByRole('alert'),
+        /^This user has no permission to read these keys\. ?$/,
+      );
+      expect(await page.locator('.banner').textContent()).toBe('');
+      await page.locator('.readable').getByRole('link', { name: '/mine/' }).click();
+      await expect.poll(() => page.getByText('no permission').count(), SOON).toBe(0);
+    }
+    ignoreErrors(page, /status of 40[013]/);
+  });
 
-function picture(chart: Locator): Promise<string> {
-  return chart.locator('canvas').evaluate((canvas: unknown) => (canvas as { toDataURL(): string }).toDataURL());
-}
+  test('the login page says that the server cannot be reached only until it is back', async () => {
+    const page = await open(`${server.clientUrl}/ui/`);
+    await page.getByLabel('User').fill('ann');
+    await server.kill();
+    await press(page, 'Log in');
+    await expectText(page.locator('.login .message'), 'The server cannot be reached.');
+    await server.restart();
+    await expect.poll(() => page.getByText('cannot be reached').count(), SOON).toBe(0);
+    await logIn(page, 'ann');
+    ignoreErrors(page, FAILED_REQUEST);
+  });
+});
