@@ -282,6 +282,7 @@ describe.skipIf(lacks(BROWSER))('the dashboard of a member that writes a backup'
     await expectText(page.locator('.alarms'), /The backup fails, and is \d+ s behind\./);
     // A restart drops the member's cached listing.
     await server.kill();
+    await expectText(page.locator('.banner'), 'The server cannot be reached.');
     await server.restart();
     await expectText(page.locator('.alarms'), 'The backup cannot be read.');
     await follow(page, 'Overview');

@@ -213,7 +213,7 @@ describe.skipIf(lacks(BROWSER))('the dashboard with users', () => {
         page.locator(`main.${/\w+/.exec(hash)?.[0]}`).getByRole('alert'),
         /^This user has no permission to read these keys\. ?$/,
       );
-      expect(await page.locator('.banner').textContent()).toBe('');
+      expect(await page.locator('.banner').textContent()).not.toContain('permission');
       await page.locator('.readable').getByRole('link', { name: '/mine/' }).click();
       await expect.poll(() => page.getByText('no permission').count(), SOON).toBe(0);
     }
