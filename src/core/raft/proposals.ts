@@ -54,8 +54,9 @@ export function onForwardedProposal(state: RaftState, message: Message): void {
   if (equalBytes(message.context, REJOIN)) return onRejoinProposal(state, message);
   let pendingConfIndex = state.pendingConfIndex;
   const payloads = message.entries.map((entry, i): Payload => {
-    if (!isConfChangeEntry(entry)) return { type: entry.type, data: entry.data };
-    const change = readConfChange(entry);
+    if (entry.type === EntryType.EntryNormal) return { type: entry.type, data: entry.data };
+    // The WAL's recovery would take an unknown type for damage.
+    const change = isConfChangeEntry(entry) ? readConfChange(entry) : undefined;
     if (change === undefined || pendingConfIndex > state.log.applied || checkConfChange(state, change) !== undefined) {
       state.logger.info('ignored a configuration change', { from: message.from, pendingConfIndex });
       return { type: EntryType.EntryNormal, data: EMPTY };

@@ -45,15 +45,17 @@ describe('dissertation §4.1: one member at a time', () => {
     expect(one.raft.proposeConfChange(v1(ConfChangeRemoveNode, 3n))).toBe('accepted');
   });
 
-  test('a malformed forwarded conf change is replaced by an empty entry', () => {
+  test('a forwarded entry that is a malformed conf change, or of an unknown type, is replaced by an empty entry', () => {
     const three = new SmallCluster(3);
     const one = three.elect(1);
-    for (const type of [EntryType.EntryConfChange, EntryType.EntryConfChangeV2]) {
+    for (const type of [EntryType.EntryConfChange, EntryType.EntryConfChangeV2, 3]) {
       const malformed = { type, term: 0, index: 0, data: new Uint8Array([0xff, 0xff]) };
       one.raft.step(message(MessageType.MsgProp, { from: 2n, entries: [malformed, entry(0, 0, 'fine')] }));
     }
     three.settle();
     expect(one.disk.entries.slice(1).map(({ type, data }) => [type, data.length])).toEqual([
+      [EntryType.EntryNormal, 0],
+      [EntryType.EntryNormal, 4],
       [EntryType.EntryNormal, 0],
       [EntryType.EntryNormal, 4],
       [EntryType.EntryNormal, 0],
