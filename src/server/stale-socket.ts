@@ -1,6 +1,17 @@
-import { statSync, unlinkSync } from 'node:fs';
+import { once } from 'node:events';
+import { rmSync, statSync } from 'node:fs';
+import { connect } from 'node:net';
+import { codeOf } from '#core/base/thrown.ts';
 
-/** Removes a socket file left by a killed server. The data directory lock protects the socket of a running server. */
-export function removeStaleSocket(path: string): void {
-  if (statSync(path, { throwIfNoEntry: false })?.isSocket() === true) unlinkSync(path);
+/** Removes a socket file that a killed server has left. A running server keeps its file, so listening there fails. */
+export async function removeStaleSocket(path: string): Promise<void> {
+  if (statSync(path, { throwIfNoEntry: false })?.isSocket() !== true) return;
+  const socket = connect(path);
+  try {
+    await once(socket, 'connect');
+  } catch (error) {
+    if (codeOf(error) === 'ECONNREFUSED') rmSync(path, { force: true });
+  } finally {
+    socket.destroy();
+  }
 }

@@ -118,7 +118,7 @@ export class PeerServer {
   async #bind(server: Server, address: PeerAddress): Promise<void> {
     const { urls, reusePort = false } = this.#options;
     const all = urls.map(parsePeerAddress).filter((other) => other !== undefined && 'host' in other);
-    if ('path' in address) removeStaleSocket(address.path);
+    if ('path' in address) await removeStaleSocket(address.path);
     const target =
       'path' in address ? address : { port: address.port, host: await listenHost(address, all), reusePort };
     await new Promise<void>((resolve, reject) => {

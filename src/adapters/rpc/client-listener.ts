@@ -111,7 +111,7 @@ export class ClientListener {
 
   async #listen(): Promise<void> {
     const { address, reusePort = false, logger } = this.#options;
-    if ('path' in address) removeStaleSocket(address.path);
+    if ('path' in address) await removeStaleSocket(address.path);
     const onConnection = (socket: Socket): void => {
       tuneSocket(socket);
       this.#count(socket);
