@@ -116,7 +116,7 @@ test.each([
   ['ENOENT', undefined],
   ['is empty', '\n'],
   ['ends with a space', 'secret \n'],
-  ['not UTF-8', Uint8Array.of(0xff)],
+  ['not valid UTF-8', Uint8Array.of(0xff)],
   ['72 bytes', 'x'.repeat(73)],
 ])('an unusable file ends the start: %s', async (cause, content) => {
   await expect(start(flagFor(content))).rejects.toThrow(new RegExp(`--root-password-file=.*${cause}`));
