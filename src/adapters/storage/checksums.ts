@@ -4,6 +4,7 @@
  *
  * Each function continues `crc`, which is 0 at the start.
  */
+import { isMainThread } from 'node:worker_threads';
 import { crc32 as zlibCrc32 } from 'node:zlib';
 import { crc32cRange as portableCrc32c } from '#core/base/crc32c.ts';
 import type { RunningChecksum } from '#core/mvcc/visitors.ts';
@@ -19,11 +20,21 @@ interface Addon {
   crc32c(bytes: Uint8Array, crc: number): number;
 }
 
-const addon = requireAddon('@node-rs/crc32', {
-  glibc: `@node-rs/crc32-${SYSTEM}-gnu`,
-  musl: `@node-rs/crc32-${SYSTEM}-musl`,
-  other: `@node-rs/crc32-${SYSTEM}`,
-}) as Addon;
+const addon = loadAddon();
+
+function loadAddon(): Addon {
+  try {
+    return requireAddon('@node-rs/crc32', {
+      glibc: `@node-rs/crc32-${SYSTEM}-gnu`,
+      musl: `@node-rs/crc32-${SYSTEM}-musl`,
+      other: `@node-rs/crc32-${SYSTEM}`,
+    }) as Addon;
+  } catch (error) {
+    if (isMainThread) throw error;
+    // A thread can start after an upgrade has removed the installed files.
+    return { crc32: zlibCrc32, crc32c: (bytes, crc) => portableCrc32c(crc, bytes, 0, bytes.length) };
+  }
+}
 
 export function crc32(bytes: Uint8Array, crc = 0): number {
   return bytes.length < NATIVE_BYTES_MIN ? zlibCrc32(bytes, crc) : addon.crc32(bytes, crc);
