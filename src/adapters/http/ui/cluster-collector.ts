@@ -1,5 +1,6 @@
 /** Collects the status of all reachable members, at most once per second however many dashboards are open. */
 import type { Clock } from '#core/ports/clock.ts';
+import { quorumSize } from '#core/raft/quorum.ts';
 import type { ClusterView, LostQuorum, MemberView } from '../../../ui/cluster-view.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { ClusterSource, KnownMember, OwnView } from './cluster-source.ts';
@@ -18,7 +19,7 @@ export function lostQuorum({
 }: Pick<OwnView, 'leader' | 'members' | 'memberId'>): LostQuorum | undefined {
   const voters = members.filter(({ isLearner }) => !isLearner);
   const reachable = voters.filter(({ id, connectedMs }) => id === memberId || connectedMs !== undefined).length;
-  const needed = Math.floor(voters.length / 2) + 1;
+  const needed = quorumSize(voters.length);
   return leader === '0' && reachable < needed ? { reachable, voters: voters.length, needed } : undefined;
 }
 
