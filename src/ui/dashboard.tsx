@@ -62,7 +62,7 @@ export function Dashboard(): VNode {
 
 function Content({ page, params, state }: { page: Page; params: Params; state: ClusterState }): VNode | null {
   if (page === 'overview') return <Overview {...state} />;
-  // The first poll tells what the user may read.
+  // The first poll returns what the user may read.
   if (state.latest === undefined) return null;
   const { gateway, readable } = state.latest.cluster;
   const KeyPage = KEY_PAGES[page];

@@ -12,7 +12,7 @@ import { freeSpace, MembersTable } from './members-table.tsx';
 import { lagOf, membersByName, nameOf, REQUEST_KINDS, roundTripOf, sizeOf, waitOf } from './readings.ts';
 
 const COLOURS = 6;
-/** Lines in one chart that can still be told apart. */
+/** With more lines, a chart becomes unreadable. */
 const LINES_MAX = 9;
 
 export function Overview({ latest, history, isStale }: ClusterState): VNode | null {
