@@ -76,9 +76,9 @@ export class LogAssembler {
   keeps(index: number): boolean {
     if (this.#startRule === 'first-file') return true;
     // The records after a damage may begin beyond the start. Such entries are of no use: either a later record replaces
-    // them all, or the log has a gap.
+    // them all, or the log has a gap. An entry that proves a mark is the exception, because the start moves to that mark.
     const reachesStart = Math.min(this.continuesFrom, index - 1) <= this.start.index;
-    return index > this.start.index && reachesStart;
+    return index > this.start.index && (reachesStart || this.#replacingMark(index - 1) !== undefined);
   }
 
   addEntry(entry: Entry): string | undefined {
@@ -132,9 +132,14 @@ export class LogAssembler {
   }
 
   /** An entry follows `index`. If a pending mark there does not match the log, the entry proves that it has replaced it. */
-  #applyReplacingMark(index: number): void {
+  #replacingMark(index: number): SnapshotMark | undefined {
     const mark = this.#pendingMarks.findLast((pending) => pending.index === index);
-    if (mark === undefined || this.#matchesLog(mark)) return;
+    return mark === undefined || this.#matchesLog(mark) ? undefined : mark;
+  }
+
+  #applyReplacingMark(index: number): void {
+    const mark = this.#replacingMark(index);
+    if (mark === undefined) return;
     this.#pendingMarks = this.#pendingMarks.filter((pending) => pending !== mark);
     this.#applyMark(mark);
   }

@@ -153,3 +153,22 @@ test('read errors at any point make a damaged log count as unreadable, never as 
     if (!hasFailed) break;
   }
 });
+
+// etcd writes the entries after a leader's snapshot before the hard state that commits its mark.
+test('a read from before the damage keeps the entry that proves a snapshot mark', () => {
+  const log = new WalBytes(1).head();
+  log.group().entries(21, 23, 2, 300).state(2, 20);
+  const damagedAt = log.offsets.at(-3) as number;
+  log.group().entries(24, 25, 2, 300).state(2, 21);
+  log.group().mark(40, 3).entries(41, 41, 3, 300).state(3, 40);
+  const { fs, options } = examine((bytes, at) => {
+    bytes.fill(0).set(log.bytes);
+    return at === 0 ? undefined : bytes.fill(0, damagedAt + 50, damagedAt + 100);
+  });
+  for (const from of [21, 23, 40])
+    expect(readWal(fs, DIR, from, options), `from ${from}`).toMatchObject({
+      start: { index: 40, term: 3 },
+      entries: [{ index: 41 }],
+      lastIndex: 41,
+    });
+});
