@@ -8,6 +8,7 @@ import type { Generation } from '#adapters/backup/catalog.ts';
 import { readHistories } from '#adapters/backup/histories.ts';
 import { locationOf } from '#adapters/backup/local-record.ts';
 import { findConflict, supersede, type Conflict, type LocalHistory } from '#adapters/backup/lineage.ts';
+import { ifReadable } from '#core/base/read-failure.ts';
 import { redactUrl } from '#core/base/redact-url.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
@@ -119,7 +120,7 @@ export class StaleDataCheck {
     // A dismissed history was given up, even if this disk is an older state of it.
     const histories = readHistories(generations);
     const dismissed = histories.filter(({ state }) => state === 'dismissed');
-    const ownId = this.#directory.read('backupHistory')?.id ?? '';
+    const ownId = ifReadable(() => this.#directory.read('backupHistory'))?.id ?? '';
     const conflict = await findConflict(generations, local, {
       superseded: { ...recorded, ...supersede(dismissed.flatMap((each) => each.generations)) },
       isAutomaticRestore: this.#directory.read('automaticRestore') !== undefined,
