@@ -1,5 +1,6 @@
 /** Decides from the members' hashes which members are corrupt (etcd-behaviour §9.5, §2.11). */
 import type { CompactionHash, HashKv } from '#core/mvcc/hash-kv.ts';
+import { quorumSize } from '#core/raft/quorum.ts';
 
 /** A peer's response to a request for its hash at a revision. */
 export interface PeerHash {
@@ -62,7 +63,7 @@ export function compactionVerdict(self: bigint, own: CompactionHash, peers: read
     idsByHash.getOrInsert(hash, []).push(id);
   }
   if (idsByHash.size === 1) return { corrupt: [], isConclusive: responded === peers.length };
-  const quorum = Math.floor((peers.length + 1) / 2) + 1;
+  const quorum = quorumSize(peers.length + 1);
   const groups = [...idsByHash.values()];
   const most = groups.find((ids) => ids.length >= quorum);
   const corrupt = most === undefined ? [UNKNOWN_MEMBER] : groups.filter((ids) => ids !== most).flat();

@@ -1,5 +1,6 @@
 /** Asks the peers whether they can replace this member's database or log. Silence counts as no. */
 import type { Member } from '#core/membership/member.ts';
+import { quorumSize } from '#core/raft/quorum.ts';
 import { newest, votersAmong, type KnownMembers } from '../peers/known-members.ts';
 import type { PeerCalls, PeerCondition } from '../peers/peer-transport.ts';
 
@@ -50,7 +51,7 @@ export function sourcesAmong(responses: ReadonlyMap<bigint, KnownMembers>, query
   const hasQuorum = ({ members }: KnownMembers): boolean => {
     const voters = votersAmong(members);
     const others = voters.filter(({ id }) => id !== memberId);
-    const needed = others.length === 1 ? 1 : Math.floor(voters.length / 2) + 1;
+    const needed = others.length === 1 ? 1 : quorumSize(voters.length);
     return others.filter(holdsLog).length >= needed;
   };
   return {

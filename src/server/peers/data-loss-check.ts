@@ -13,6 +13,7 @@
 import { messageOf } from '#core/base/thrown.ts';
 import type { Member } from '#core/membership/member.ts';
 import type { Clock } from '#core/ports/clock.ts';
+import { quorumSize } from '#core/raft/quorum.ts';
 import { NONE, type LogPosition } from '#core/raft/types.ts';
 import { BOOTSTRAP_TERM } from '../raft/bootstrap.ts';
 import { endsWithin } from '../sleep.ts';
@@ -166,7 +167,7 @@ export class DataLossCheck {
 
 /** Whether every quorum of `voters` contains a voter that `matches`. False if no voters are known. */
 function intersectsEveryQuorum(voters: readonly Member[], matches: (voter: Member) => boolean): boolean {
-  const quorum = Math.floor(voters.length / 2) + 1;
+  const quorum = quorumSize(voters.length);
   return voters.filter(matches).length > Math.max(0, voters.length - quorum);
 }
 

@@ -5,6 +5,7 @@
  */
 import { redactUrl } from '#core/base/redact-url.ts';
 import { messageOf } from '#core/base/thrown.ts';
+import { quorumSize } from '#core/raft/quorum.ts';
 import { fileDigest } from '#adapters/config/file-digest.ts';
 import type { ShownSettings } from '../doctor/shown-settings.ts';
 import { differingNames, hiddenSettings, settingsToShow } from './agreement.ts';
@@ -35,7 +36,7 @@ import { findMember } from './leave.ts';
 import type { ConfigFiles } from './settings-store.ts';
 import { mistakesIn } from './mistakes.ts';
 import { acceptsConnections, warnOfSmallVolume } from './preflight.ts';
-import { quorumOf, whyNotStop } from './quorum.ts';
+import { whyNotStop } from './quorum.ts';
 import { readRecord, writeRecord, type OperationRecord } from './record.ts';
 import { backupKeyIdOf, backupUrlOf, installedSettings, newBackupKey } from './settings.ts';
 import type { SettingsChoice } from './settings.ts';
@@ -322,7 +323,7 @@ class Configure {
   async #expectsQuorum(): Promise<boolean> {
     if (this.#view?.hasQuorum !== true) return false;
     const running = await Promise.all(votersOf(this.#view).map(({ peerUrls: [url = ''] }) => acceptsConnections(url)));
-    return running.filter(Boolean).length >= quorumOf(running.length);
+    return running.filter(Boolean).length >= quorumSize(running.length);
   }
 
   #observe(): Promise<ClusterView> {

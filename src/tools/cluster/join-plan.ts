@@ -1,6 +1,7 @@
 /** Decides what `join` has left to do, from the cluster's view and this machine's record. Throws if it must not go on. */
 import { humanDuration, MINUTE_MS } from '#core/base/human-duration.ts';
-import { quorumOf, whyNotReplace } from './quorum.ts';
+import { quorumSize } from '#core/raft/quorum.ts';
+import { whyNotReplace } from './quorum.ts';
 import type { JoinRecord, OperationRecord } from './record.ts';
 import { Refusal } from './steps.ts';
 import { labelOf, servingVoters, votersOf, type ClusterView, type MemberView } from './view.ts';
@@ -77,7 +78,7 @@ function checkCluster(view: ClusterView): void {
   const voters = votersOf(view);
   const serving = servingVoters(view);
   // The servers apply the same rule.
-  if (voters.length > 1 && serving.length < quorumOf(voters.length + 1)) {
+  if (voters.length > 1 && serving.length < quorumSize(voters.length + 1)) {
     const down = voters.filter(({ state }) => state?.isServing !== true);
     const causes = down.map((member) => `${labelOf(member)} (${member.problem})`).join(', ');
     // No Refusal: a voter that has just been promoted or restarted serves in a moment.

@@ -1,10 +1,10 @@
 /** The checks before a command stops this machine's member: that must cost neither a quorum nor the last copy of the data. */
 import { parseMetrics, total } from '#core/base/metrics-text.ts';
 import type { MetricName } from '#core/base/metric-names.ts';
+import { quorumSize } from '#core/raft/quorum.ts';
 import { SAVE_FIRST, SEE_DELETED_WAL } from '../doctor/deleted-wal.ts';
 import type { Installed } from './config-file.ts';
 import { acceptsConnections } from './preflight.ts';
-import { quorumOf } from './quorum.ts';
 import { Refusal, type Context } from './steps.ts';
 import { votersOf, type MemberStatus } from './view.ts';
 import { hasLog } from './wal-directory.ts';
@@ -61,7 +61,7 @@ async function mayHaveQuorum(context: Context, installed: Installed): Promise<bo
     const voters = votersOf(view);
     // Enough voters that respond may be in an election.
     const electors = voters.filter(({ state }) => state !== undefined && state.isWalDeleted !== true);
-    return view.hasQuorum || electors.length >= quorumOf(voters.length);
+    return view.hasQuorum || electors.length >= quorumSize(voters.length);
   } catch {
     return isSet(installed, 'etcd_server_has_leader').catch(() => undefined);
   }

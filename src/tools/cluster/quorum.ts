@@ -1,10 +1,7 @@
 /** Decides whether a cluster can do without a member. Each `why…` function returns undefined if it can. */
+import { quorumSize } from '#core/raft/quorum.ts';
 import { SAVE_FIRST, WAL_DELETED } from '../doctor/deleted-wal.ts';
 import { labelOf, servingVoters, votersOf, type ClusterView, type MemberView } from './view.ts';
-
-export function quorumOf(voters: number): number {
-  return Math.floor(voters / 2) + 1;
-}
 
 /** `id` is undefined for a member that the cluster does not list. */
 export function whyNotStop(view: ClusterView, id: string | undefined): string | undefined {
@@ -32,7 +29,7 @@ export function whyNotReplace(view: ClusterView, lost: MemberView): string | und
 
 function whyNoQuorum(view: ClusterView, withoutId: string | undefined, voters: number): string | undefined {
   if (!view.hasQuorum) return 'the cluster has no quorum';
-  const needed = quorumOf(voters);
+  const needed = quorumSize(voters);
   const others = servingVoters(view).filter(({ id }) => id !== withoutId);
   if (others.length < needed) {
     const down = votersOf(view).filter(({ id, state }) => id !== withoutId && state?.isServing !== true);

@@ -1,5 +1,6 @@
 /** Checks of which members serve, and of how many more may fail. */
 import { humanDuration } from '#core/base/human-duration.ts';
+import { quorumSize } from '#core/raft/quorum.ts';
 import {
   ANY_WAY_OUT,
   FORCE_NEW_CLUSTER,
@@ -186,7 +187,7 @@ export function checkFaultTolerance(facts: ClusterFacts): Findings {
   const voters = facts.members.filter(({ isLearner }) => !isLearner).length;
   const reliable = votersIn(facts, 'serving').filter(keepsUp);
   const [serving, hidden] = [reliable.length, votersIn(facts, 'hidden').length];
-  const quorum = Math.floor(voters / 2) + 1;
+  const quorum = quorumSize(voters);
   const count = `${serving} of ${voters} voters ${hidden > 0 ? 'are known to ' : ''}serve, and the quorum is ${quorum}`;
   const evidence = serving < quorum ? count : `${count}: ${serving > quorum ? serving - quorum : 'none'} may fail`;
   const links = linkFindings(reliable);
