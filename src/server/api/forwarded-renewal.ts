@@ -7,8 +7,16 @@
  */
 import { etcdError } from '#core/base/etcd-error.ts';
 import type { Server } from '../core.ts';
+import { STALE_MS } from './renewal-stream.ts';
 
-export type ForwardedRenewalDeps = Pick<Server, 'calls' | 'core' | 'lessor' | 'node'>;
+export type ForwardedRenewalDeps = Pick<Server, 'calls' | 'clock' | 'core' | 'lessor' | 'node'>;
+
+interface Renewed {
+  /** In seconds. */
+  readonly ttl: number;
+  /** When the leader's response arrived. */
+  readonly atMs: number;
+}
 
 export class ForwardedRenewal {
   readonly #deps: ForwardedRenewalDeps;
@@ -23,21 +31,27 @@ export class ForwardedRenewal {
 
   /** One attempt at the current leader. Returns the TTL in seconds. Any error but LeaseNotFound permits another one. */
   async send(urls: readonly string[]): Promise<number> {
-    const { calls, lessor, node } = this.#deps;
+    const { calls, clock, lessor, node } = this.#deps;
     // A rejoining member can confirm no leader, so the leader does that.
-    const ttl = await (node.hasLostLog ? calls.renewLease(urls, this.#id) : this.#sendAndConfirm(urls));
+    const { ttl, atMs } = await (node.hasLostLog ? this.#renew(urls) : this.#sendAndConfirm(urls));
     // This member may have applied the revocation before the leader. TimeToLive waits for that, and then rejects.
     if (!lessor.has(this.#id)) await calls.leaseTimeToLive(urls, { ID: this.#id, keys: false });
-    return ttl;
+    // The leader confirms a repetition itself, so no further wait follows it.
+    return clock.monotonicMs() - atMs < STALE_MS ? ttl : calls.renewLease(urls, this.#id);
   }
 
-  async #sendAndConfirm(urls: readonly string[]): Promise<number> {
-    const { calls, node } = this.#deps;
-    const { term } = node;
+  async #renew(urls: readonly string[], confirmingTerm?: number): Promise<Renewed> {
+    const { calls, clock } = this.#deps;
+    const ttl = await calls.renewLease(urls, this.#id, confirmingTerm);
+    return { ttl, atMs: clock.monotonicMs() };
+  }
+
+  async #sendAndConfirm(urls: readonly string[]): Promise<Renewed> {
+    const { term } = this.#deps.node;
     this.#confirmation ??= this.#confirm();
-    const [confirmedTerm, ttl] = await Promise.all([this.#confirmation, calls.renewLease(urls, this.#id, term)]);
+    const [confirmedTerm, renewed] = await Promise.all([this.#confirmation, this.#renew(urls, term)]);
     if (confirmedTerm > term) throw etcdError('LeaderChanged');
-    return ttl;
+    return renewed;
   }
 
   async #confirm(): Promise<number> {

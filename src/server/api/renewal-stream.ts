@@ -11,8 +11,8 @@ import type { Caller } from '../callers/caller.ts';
 /** Limits on concurrent renewals, beyond the one that each stream may always run. Reads share the same confirmations. */
 export const RENEWALS_PER_CONNECTION_MAX = 2048;
 export const RENEWALS_MAX = 8192;
-/** A client counts the TTL from the response. A renewal that has waited this long for an earlier one is repeated. */
-const STALE_MS = 1000;
+/** A client counts the TTL from the response. A renewal that has waited this long to be acknowledged is repeated. */
+export const STALE_MS = 1000;
 
 /** Counts the concurrent renewals of all streams. */
 export class RenewalSlots {

@@ -1,5 +1,5 @@
 /** A lease never expires early across leader changes, even if a deposed leader does not know that it was replaced. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { etcdError } from '#core/base/etcd-error.ts';
 import { SELF } from '#server/callers/caller.ts';
 import { LeaseExpirer } from '#server/background/lease-expirer.ts';
@@ -139,6 +139,36 @@ describe('a renewal at a follower', () => {
     const response = keepAlive(cluster);
     await cluster.advance(100);
     expect(response.TTL).toBe(TTL_SECONDS);
+  });
+
+  test('is repeated if its confirmation is late, because the client counts the TTL from the response', async () => {
+    const cluster = await withLease();
+    connectCalls(cluster);
+    const { lessor, clock } = cluster.member(1);
+    const lostRequests = vi.spyOn(cluster.member(3).raft, 'readIndex').mockReturnValue(true);
+    const response = keepAlive(cluster);
+    await cluster.advance(3000);
+    lostRequests.mockRestore();
+    await cluster.advance(600);
+    expect(response.TTL).toBe(TTL_SECONDS);
+    expect(lessor.timeToLive(LEASE, clock.monotonicMs())?.remainingSeconds).toBe(TTL_SECONDS - 1);
+  });
+
+  test('is repeated if the leader is late to report a lease that the follower lacks', async () => {
+    const cluster = await withLease();
+    connectCalls(cluster);
+    const leader = cluster.member(1);
+    cluster.member(3).lessor.end(LEASE);
+    leader.isBlocked = true;
+    void leader.leases.grant(SELF, { ID: LEASE + 1n, TTL: TTL_SECONDS });
+    await cluster.advance(100);
+    const response = keepAlive(cluster);
+    await cluster.advance(3000);
+    leader.isBlocked = false;
+    leader.applyLoop.resume();
+    await cluster.advance(100);
+    expect(response.TTL).toBe(TTL_SECONDS);
+    expect(leader.lessor.timeToLive(LEASE, leader.clock.monotonicMs())?.remainingSeconds).toBe(TTL_SECONDS - 1);
   });
 
   test('waits for one confirmation, however often it is retried', async () => {
