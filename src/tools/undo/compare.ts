@@ -13,7 +13,7 @@ import {
   skipReason,
   type SkipReason,
 } from './objects.ts';
-import { holdsRecreatedClaim, losesNamespace } from './newer-objects.ts';
+import { holdsKeptClaim, losesNamespace } from './newer-objects.ts';
 import { applyExclusions, checkPlanSize, ENTRY_BYTES, type UndoRequest } from './request.ts';
 import { versionBeforeDeletion } from './rewind.ts';
 import { underRoot, type Scope } from './scope.ts';
@@ -81,7 +81,7 @@ async function decideNewer(request: UndoRequest, live: KeyValue): Promise<Decisi
   const reason = await skipReason(request.cluster, NOW, request.scope, live);
   if (reason !== undefined || !request.removeNewer) return reason ?? 'newer';
   if (isLeaseObject(request.scope, live.key) && !(await losesNamespace(request, live))) return 'liveLease';
-  return (await holdsRecreatedClaim(request, live)) ? 'boundVolume' : stepFor(request, undefined, live);
+  return (await holdsKeptClaim(request, live)) ? 'boundVolume' : stepFor(request, undefined, live);
 }
 
 async function decide(

@@ -3,16 +3,20 @@ import { startsWithBytes } from '#core/base/bytes.ts';
 import type { KeyValue } from '#core/gen/mvccpb.ts';
 import { readObject } from '#core/kubernetes/fields.ts';
 import { parseKey } from '#core/kubernetes/key.ts';
-import { keyAt, NOW } from './history.ts';
+import { keyAt, NOW, scan, withPrefix } from './history.ts';
 import { isOpaque, isSameObject } from './objects.ts';
 import type { UndoRequest } from './request.ts';
-import { inScope, namespaceKey, registryKey } from './scope.ts';
+import { inScope, namespaceKey, narrower, registryKey } from './scope.ts';
 import type { Step } from './step.ts';
 
 const AFTER_REMOVAL = {
   nodes: 'Restart the kubelets of the removed Nodes, so that they register again.',
   persistentvolumes: 'Delete the storage of the removed PersistentVolumes yourself: no controller knows of it now.',
 } as const;
+const CLAIMS = 'persistentvolumeclaims/';
+
+/** Lets a plan read the claims once for all its encrypted volumes. */
+const anyClaimKept = new WeakMap<UndoRequest, Promise<boolean>>();
 
 /** Whether the plan also removes the object's namespace. */
 export async function losesNamespace(
@@ -24,20 +28,33 @@ export async function losesNamespace(
   return (await keyAt(history, key, revision)) === undefined;
 }
 
-/** Whether it is the volume of a claim that undo leaves in place, because it has replaced an earlier one. */
-export async function holdsRecreatedClaim(
-  { cluster, history, scope, revision }: UndoRequest,
-  live: KeyValue,
-): Promise<boolean> {
-  if (parseKey(live.key, scope.root)?.resource !== 'persistentvolumes' || isOpaque(live.value)) return false;
+/** Whether it is the volume of a claim that undo leaves in place. An encrypted volume may be that of any claim. */
+export async function holdsKeptClaim(request: UndoRequest, live: KeyValue): Promise<boolean> {
+  const { cluster, scope } = request;
+  if (parseKey(live.key, scope.root)?.resource !== 'persistentvolumes') return false;
+  if (isOpaque(live.value)) return anyClaimKept.getOrInsertComputed(request, keepsAnyClaim);
   const path = readObject(live.value, ({ fields }) => {
     const claim = fields.message(2, 'spec').message(4, 'claimRef');
     return `${claim.text(2, 'namespace')}/${claim.text(3, 'name')}`;
   });
-  const key = registryKey(scope, `persistentvolumeclaims/${path ?? ''}`);
-  if (!inScope(scope, key)) return false;
-  const [earlier, now] = [await keyAt(history, key, revision), await keyAt(cluster, key, NOW)];
-  return earlier !== undefined && now !== undefined && !isSameObject(scope, earlier, now);
+  const key = registryKey(scope, `${CLAIMS}${path ?? ''}`);
+  const claim = inScope(scope, key) ? await keyAt(cluster, key, NOW) : undefined;
+  return claim !== undefined && isKept(request, claim);
+}
+
+async function keepsAnyClaim(request: UndoRequest): Promise<boolean> {
+  const { cluster, scope } = request;
+  const prefix = narrower(scope.prefix, registryKey(scope, CLAIMS));
+  if (prefix === undefined) return false;
+  for await (const claim of scan(cluster, withPrefix(prefix), NOW)) if (await isKept(request, claim)) return true;
+  return false;
+}
+
+/** A claim stays if it is excluded, or has replaced an earlier one. */
+async function isKept({ history, scope, revision, excluded }: UndoRequest, claim: KeyValue): Promise<boolean> {
+  if (excluded.some((prefix) => startsWithBytes(claim.key, prefix))) return true;
+  const earlier = await keyAt(history, claim.key, revision);
+  return earlier !== undefined && !isSameObject(scope, earlier, claim);
 }
 
 export function removalAdvice(steps: readonly Step[]): string[] {

@@ -23,9 +23,9 @@ function put(cluster: MemoryCluster, key: string, fields: Partial<StoredObject> 
   return cluster.put(key, storedObject({ apiVersion: 'v1', kind: 'Thing', name: key, uid: key, labels, ...fields }));
 }
 
-function rewind(cluster: MemoryCluster, revision: number): Promise<Plan> {
+function rewind(cluster: MemoryCluster, revision: number, excluded: Uint8Array[] = []): Promise<Plan> {
   const scope = { root, prefix: root, namespaces: [] };
-  return planOn(cluster, { scope, revision, isRewind: true, revertModified: true, removeNewer: true });
+  return planOn(cluster, { scope, revision, excluded, isRewind: true, revertModified: true, removeNewer: true });
 }
 
 const stateOf = ({ kvs }: MemoryCluster): Map<string, string> =>
@@ -112,6 +112,29 @@ test('a rewind keeps the volume of a claim that was created again, and warns of 
   expect(groups.flat().map(({ key }) => text(key))).toEqual([`${ROOT}persistentvolumes/other`]);
   expect(skipped.get('boundVolume')).toBe(1);
   expect(afterwards).toEqual([expect.stringContaining('Delete the storage')]);
+});
+
+test.each([true, false])(
+  'a rewind keeps an encrypted volume only if a claim was created again: %s',
+  async (isAgain) => {
+    const cluster = new MemoryCluster();
+    const encrypt = (key: string): number => cluster.put(key, utf8Encode(`k8s:enc:aesgcm:v1:k:${cluster.revision}`));
+    const [claim, volume] = [`${ROOT}persistentvolumeclaims/x/data`, `${ROOT}persistentvolumes/data`];
+    const revision = encrypt(claim);
+    if (isAgain) cluster.delete(claim);
+    for (const key of [claim, volume]) encrypt(key);
+    const { groups } = await rewind(cluster, revision);
+    expect(groups.flat().map(({ key }) => text(key))).toEqual(isAgain ? [] : [volume, claim]);
+  },
+);
+
+test('a rewind keeps the volume of an excluded claim', async () => {
+  const cluster = new MemoryCluster();
+  const revision = put(cluster, `${ROOT}namespaces/x`);
+  put(cluster, `${ROOT}persistentvolumeclaims/x/data`);
+  put(cluster, `${ROOT}persistentvolumes/data`, { rest: message(2, message(4, field(2, 'x'), field(3, 'data'))) });
+  const { groups, afterwards } = await rewind(cluster, revision, [utf8Encode(`${ROOT}persistentvolumeclaims/`)]);
+  expect([groups.flat().map(({ key }) => text(key)), afterwards]).toEqual([[], []]);
 });
 
 test('a rewind refuses a revision at which the tenant had no keys', async () => {
