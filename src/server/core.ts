@@ -142,7 +142,7 @@ export class ServerCore {
   space(): Space {
     const { limits, volumes, pendingDataBytes } = this.#deps;
     const usedBytes = this.quotaUsedBytes();
-    const onDiskBytes = (volumes?.availableBytes ?? Infinity) - COMMIT_FACTOR * pendingDataBytes();
+    const onDiskBytes = (volumes?.estimatedFreeBytes ?? Infinity) - COMMIT_FACTOR * pendingDataBytes();
     const freeBytes = Math.max(0, Math.min(limits.quotaBytes - usedBytes, onDiskBytes));
     return { freeBytes, totalBytes: usedBytes + freeBytes };
   }

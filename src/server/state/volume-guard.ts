@@ -185,6 +185,21 @@ export class VolumeGuard {
     return this.spareBytes + this.#trimmableBytes - this.#headroomBytes + this.#creditBytes(this.#largestBytes);
   }
 
+  /**
+   * As availableBytes, as evidence of a shortage. A rejected commit is none, because the disk may be broken. Free pages
+   * are listed only while the volume is tight, so until then all of them count.
+   */
+  get estimatedFreeBytes(): number {
+    this.#sample();
+    const pagesBytes =
+      this.#unusableBytes === undefined
+        ? Math.max(0, this.#deps.reusableBytes() - this.#compactionBytes())
+        : this.#creditBytes(this.#largestBytes);
+    return (
+      this.#spareOf(this.#database) - this.#deletionBytes + this.#trimmableBytes - this.#headroomBytes + pagesBytes
+    );
+  }
+
   /** How many bytes of live rows one commit of a compaction may copy. undefined if the whole database would fit. */
   get rewriteBytesMax(): number | undefined {
     const { fileBytes, reusableBytes } = this.#deps;

@@ -14,8 +14,9 @@ import { DEFAULT_QUERY, type UsageReport } from '#core/ports/usage-report.ts';
 import { TENANTS_MAX } from '#core/usage/tenants.ts';
 import { collectUsageMetrics } from '#member/wiring/metrics/usage-metrics.ts';
 import type { Caller } from '#server/callers/caller.ts';
-import type { Server } from '#server/core.ts';
+import { ServerCore, type CoreDeps, type Server } from '#server/core.ts';
 import { JobRunner } from '#server/job-runner.ts';
+import { VolumeGuard } from '#server/state/volume-guard.ts';
 import { EarlyCompactor, KEPT_MS } from '#server/usage/early-compactor.ts';
 import { PrefixQuotas } from '#server/usage/prefix-quotas.ts';
 import { UsageMonitor } from '#server/usage/usage-monitor.ts';
@@ -254,6 +255,57 @@ describe('a shortage', () => {
     expect(await rig.flood('/t/a/pods/default/p', TERMINATING)).toBeGreaterThan(20);
     expect(await rig.flood('/t/a/leases/kube-system/scheduler', 500)).toBeGreaterThan(10);
     expect(rig.usedBytes).toBeLessThan(0.93 * STORE_BYTES);
+  });
+});
+
+describe('a shortage of the volume', () => {
+  const MIB = 1024 ** 2;
+
+  /** A volume of 8 GiB, with a database file that holds the rig's keys, `otherBytes` of further data, and free pages. */
+  async function onVolume(freeBytes: number, otherBytes: number, reusableBytes: number) {
+    const rig = await Rig.start();
+    const volumes = new VolumeGuard({
+      clock: rig.clock,
+      logger: silentLogger,
+      volumes: new Map([['/data', () => ({ freeBytes, totalBytes: 8192 * MIB })]]),
+      pendingBytes: () => 0,
+      liveKeys: () => ({ count: 0, bytes: 0 }),
+      fileBytes: () => otherBytes + rig.usedBytes + reusableBytes,
+      reusableBytes: () => reusableBytes,
+      freePages: () => ({ bytesFor: () => 0, sharedBytesMax: 0 }),
+    });
+    const backend = { dataBytes: () => otherBytes + rig.usedBytes };
+    const deps = { volumes, backend, limits: { quotaBytes: 8192 * MIB }, pendingDataBytes: () => 0 };
+    const core = new ServerCore(deps as unknown as CoreDeps);
+    rig.server.core.space = () => core.space();
+    new EarlyCompactor(rig.server, rig.monitor).start();
+    return { rig, volumes };
+  }
+
+  async function isCompactedEarly(rig: Rig, historyMib: number): Promise<boolean> {
+    for (let at = 0; at <= historyMib; at++) rig.write('/t/a/k', MIB);
+    await rig.advance(KEPT_MS + 15_000);
+    return rig.store.compactRev > 0;
+  }
+
+  test('is not inferred from a failed commit', async () => {
+    const { rig, volumes } = await onVolume(8000 * MIB, 0, 0);
+    volumes.isRefused = true;
+    expect(await isCompactedEarly(rig, 1)).toBe(false);
+  });
+
+  test('is not inferred from a large file that has free pages', async () => {
+    const { rig } = await onVolume(390 * MIB, 3000 * MIB, 4000 * MIB);
+    expect(await isCompactedEarly(rig, 40)).toBe(false);
+    expect(rig.server.core.space().freeBytes).toBeGreaterThan(4000 * MIB);
+  });
+
+  test.each([
+    ['no free pages', 390, 0],
+    ['free pages that a listing shows to be unusable', 300, 4000],
+  ])('exists beside a large file with %s', async (_, freeMib, reusableMib) => {
+    const { rig } = await onVolume(freeMib * MIB, 3000 * MIB, reusableMib * MIB);
+    expect(await isCompactedEarly(rig, 40)).toBe(true);
   });
 });
 
