@@ -3,7 +3,7 @@ import { BEGINNINGS, type Beginning } from './history-records.ts';
 
 export interface LocalRecord {
   readonly began: Beginning;
-  /** Set by a restore from a backup: the revision up to which the data replaces each history, by its newest generation. */
+  /** Set by a restore from a backup: the revision up to which the data replaces each history, by its newest generation and by the one that was read. */
   readonly replaces?: Readonly<Record<string, number>> | undefined;
   /** Set once the history is in a backup, together with `index`. */
   readonly id?: string | undefined;

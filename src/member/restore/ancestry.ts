@@ -20,8 +20,11 @@ export function ancestryOf(
   const own = historyOf(histories, source);
   const replaced = contenders(histories).length > 1 ? histories.filter((history) => history === own) : histories;
   const replaces = Object.fromEntries(replaced.map(({ newest, end }) => [newest.text, end.revision]));
+  const lastRevision = own?.end.revision ?? revision;
+  // The writer looks for one of these generations before it writes, and ignores a newest one that has only log objects.
+  replaces[source.text] = lastRevision;
   return {
-    origin: { clusterTag: clusterTagOf(source.name), revision, lastRevision: own?.end.revision ?? revision },
+    origin: { clusterTag: clusterTagOf(source.name), revision, lastRevision },
     backupHistory: { began: 'restored', replaces, location: url && locationOf(redactUrl(url)) },
   };
 }

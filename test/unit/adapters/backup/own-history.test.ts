@@ -126,6 +126,18 @@ describe('a restored cluster', () => {
     expect(states(rig)).toEqual(['replaced', 'open']);
   });
 
+  test("writes although its predecessor's last generation has neither a snapshot nor a record", async () => {
+    const rig = new ClockRig(SECOND_MS);
+    const { record } = await run(rig);
+    await run(rig, { record, keyId: KEY });
+    // Release 0.7.0 leaves this if its cluster is lost during the first snapshot with a new key.
+    for (const part of [`${KEY}/snapshot-`, '/history-']) rig.store.removeAll(part);
+    const restored = fromBackup(rig);
+    replaceCluster(rig, 50);
+    await run(rig, { ...restored, keyId: KEY });
+    expect([states(rig), rig.restore({}).index]).toEqual([['replaced', 'open'], rig.history.last]);
+  });
+
   test('gives way to its predecessor when it is dismissed', async () => {
     const rig = newRig();
     await run(rig);
