@@ -32,6 +32,16 @@ test.each([
   expect(existsSync(dataDir)).toBe(false);
 });
 
+test('`quorate restore` rejects a time ago for several members, which would each get another state', async () => {
+  const restore = (...flags: string[]): ReturnType<typeof runQuorate> =>
+    runQuorate('restore', '--from', `file://${dir}`, '--data-dir', join(tempDir('restored-'), 'data'), ...flags);
+  const cluster = '--initial-cluster=default=http://localhost:2380,b=http://localhost:2381';
+  const refused = await restore(cluster, '--at-time=10m');
+  expect([refused.exitCode, refused.error]).toEqual([128, expect.stringMatching(/give each .* --at-time=\d{4}-\S+Z/)]);
+  for (const flags of [['--at-time=10m'], [cluster, '--at-time=2020-01-01T00:00:00Z']])
+    expect((await restore(...flags)).error).toContain('no backup found');
+});
+
 test('`quorate backups` fails on a folder or a prefix that does not exist', async () => {
   for (const url of [`file://${dir}/typo`, newS3Url(server.port)]) {
     const { exitCode, error } = await runQuorate('backups', url);
