@@ -2,7 +2,7 @@ import yargs, { type InferredOptionTypes } from 'yargs';
 import type { BenchCase } from './case.ts';
 import { DISTURBANCE_NAMES, type DisturbanceName, type KubernetesOptions, PROFILES } from './kubernetes/settings.ts';
 import type { Contender, ServerKind } from './servers/server.ts';
-import type { SizeName, Sizes } from './sizes.ts';
+import { type SizeName, SIZES, type Sizes } from './sizes.ts';
 
 export interface BenchOptions {
   readonly size: SizeName;
@@ -156,10 +156,12 @@ export function parseOptions(
     .strict()
     .wrap(110)
     .parseSync();
+  const size = parsed.smoke ? 'smoke' : parsed.full ? 'full' : 'medium';
+  const { seconds } = parsed;
   return {
-    size: parsed.smoke ? 'smoke' : parsed.full ? 'full' : 'medium',
+    size,
     overrides: {
-      ...(parsed.seconds !== undefined && { loadMs: parsed.seconds * 1000 }),
+      ...(seconds !== undefined && { loadMs: seconds * 1000, disks: { ...SIZES[size].disks, seconds } }),
       ...(parsed.keys !== undefined && { roundTripKeys: parsed.keys }),
       ...(parsed.valueBytes !== undefined && { roundTripValueBytes: parsed.valueBytes }),
     },

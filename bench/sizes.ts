@@ -25,7 +25,7 @@ export interface Sizes {
   readonly pauses: PauseSizes;
   /** Objects of 1 kB that a cluster has when a new member joins it. */
   readonly joinObjects: number;
-  /** How often the leader is stopped or killed in one round. */
+  /** How often the leader is stopped, frozen or killed in one round. */
   readonly leaderEnds: number;
   /** Values of 500 kB in the bulk load. */
   readonly bulkValues: number;
@@ -44,7 +44,7 @@ export interface PauseSizes {
   readonly keys: number;
   /** The total number of versions of these keys, which HashKV scans. */
   readonly revisions: number;
-  /** Versions that the compaction removes. As many writes precede the reboot. */
+  /** Versions that the compaction removes. */
   readonly compacted: number;
   readonly baselineMs: number;
   /** The number of keys that one delete, or one lease revocation, removes. */
@@ -88,16 +88,18 @@ export interface ProductionSizes extends Pick<KubernetesSizes, 'durationMs' | 'w
   readonly recoveryMsMax: number;
 }
 
-/** The cases `disks`, `reboot`, `api-server` and `fio`. */
+/** The cases `zones`, `disks`, `compaction`, `reboot`, `api-server` and `fio`. */
 export interface DiskSizes {
   /** The size of the pods' values. */
   readonly megabytes: number;
   /** Writes before the first measurement, so that V8 compiles their path. */
   readonly warmupWrites: number;
-  /** The time of a measurement on one kind of disk. A compaction and the API server get twice as long. */
+  /** The time of a measurement on one kind of disk. The API server gets twice as long. */
   readonly seconds: number;
   /** The versions that the compaction removes. As many writes precede the reboot. */
   readonly compacted: number;
+  /** The round trips between members in the cases `zones`. */
+  readonly distancesMs: readonly number[];
 }
 
 export type SizeName = 'smoke' | 'medium' | 'full';
@@ -148,7 +150,7 @@ const MEDIUM: Sizes = {
     normalForMs: 2000,
     recoveryMsMax: 15_000,
   },
-  disks: { megabytes: 200, warmupWrites: 3000, seconds: 5, compacted: 18_000 },
+  disks: { megabytes: 200, warmupWrites: 3000, seconds: 5, compacted: 18_000, distancesMs: [2, 10] },
   stepTimeoutMs: 300_000,
 };
 
@@ -201,7 +203,7 @@ export const SIZES: Readonly<Record<SizeName, Sizes>> = {
       normalForMs: 50,
       recoveryMsMax: 500,
     },
-    disks: { megabytes: 2, warmupWrites: 30, seconds: 0.2, compacted: 60 },
+    disks: { megabytes: 2, warmupWrites: 30, seconds: 0.2, compacted: 60, distancesMs: [2] },
     stepTimeoutMs: 180_000,
   },
   medium: MEDIUM,

@@ -7,11 +7,11 @@ import { backupCase } from './backup.ts';
 import { bulkLoadCase } from './bulk-load.ts';
 import { capacityCase } from './capacity.ts';
 import { clusterFaultCases } from './cluster-faults.ts';
-import { leaderKillCase, leaderStopCase } from './cluster-leader.ts';
+import { leaderFreezeCase, leaderKillCase, leaderStopCase } from './cluster-leader.ts';
 import { clusterUnaryCases } from './cluster-unary.ts';
 import { concurrentListCases } from './concurrent-lists.ts';
 import { databaseSizeCase } from './database-size.ts';
-import { disksCase, rebootCase } from './disks.ts';
+import { compactionCase, disksCase, rebootCase, zonesCase } from './disks.ts';
 import { distanceCase } from './distance.ts';
 import { fioCase } from './fio.ts';
 import { joinCase } from './join.ts';
@@ -76,8 +76,11 @@ export function clusterCases(sizes: Sizes, members: number, options: KubernetesO
     putStepsCase,
     ...sizes.distancesMs.map(distanceCase),
     leaderKillCase,
+    leaderFreezeCase,
     leaderStopCase,
     ...clusterFaultCases,
-    ...(members === RIG_MEMBERS ? [disksCase, rebootCase, apiServerCase] : []),
+    ...(members === RIG_MEMBERS
+      ? [...sizes.disks.distancesMs.map(zonesCase), disksCase, compactionCase, rebootCase, apiServerCase]
+      : []),
   ];
 }

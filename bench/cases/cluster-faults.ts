@@ -73,7 +73,7 @@ async function killUnderWriters(context: CaseContext): Promise<Measurement[]> {
   let isKilled = false;
   const kill = async (): Promise<void> => {
     await sleep(context.sizes.warmupMs);
-    await cluster.endMember(leader, 'kill');
+    await cluster.killMember(leader);
     isKilled = true;
   };
   const writers = Array.from({ length: WRITERS }, (_, n) => {

@@ -1,5 +1,5 @@
 /**
- * Measures the write outage when the leader is killed or stopped. An open-loop client puts through each other member
+ * Measures the write outage when the leader is killed, frozen or stopped. An open-loop client puts through each other member
  * every few milliseconds.
  */
 import { encodePutRequest } from '#core/gen/rpc.ts';
@@ -21,17 +21,23 @@ const BODY = grpcFrame(
   encodePutRequest({ key: new TextEncoder().encode('/bench/leader'), value: valueOf(VALUE_BYTES, seededRandom(5)) }),
 );
 
-export const leaderKillCase: BenchCase = {
-  name: 'leader-kill',
-  title: 'kill -9 of the leader, election timeout 1 s',
-  run: async (context) => {
-    const times = await repeat(context, 'kill');
-    return [
-      { ...less('until the first write through the others', median(times.map(firstWriteMs))), headline: true },
-      less('longest of them', Math.max(...times.map(firstWriteMs))),
-    ];
-  },
-};
+export const leaderKillCase: BenchCase = failureCase('kill', 'kill -9 of the leader');
+/** A frozen process neither responds nor closes its connections, like a dead machine. */
+export const leaderFreezeCase: BenchCase = failureCase('freeze', 'SIGSTOP to the leader');
+
+function failureCase(how: 'kill' | 'freeze', event: string): BenchCase {
+  return {
+    name: `leader-${how}`,
+    title: `${event}, election timeout 1 s`,
+    run: async (context) => {
+      const times = await repeat(context, how);
+      return [
+        { ...less('until the first write through the others', median(times.map(firstWriteMs))), headline: true },
+        less('longest of them', Math.max(...times.map(firstWriteMs))),
+      ];
+    },
+  };
+}
 
 export const leaderStopCase: BenchCase = {
   name: 'leader-sigterm',
@@ -51,7 +57,7 @@ function less(name: string, value: number): Measurement {
 
 /** One loss of the leader. */
 interface Ending {
-  /** When the leader was signalled, and when its process had exited. */
+  /** When the leader was signalled, and when its process had exited or frozen. */
   readonly signalledMs: number;
   readonly goneMs: number;
   readonly writes: readonly Write[];
@@ -62,7 +68,7 @@ interface Write {
   readonly acknowledgedMs: number;
 }
 
-/** When the first write that was sent after the leader's exit was acknowledged. */
+/** When the first write that was sent after the leader's end was acknowledged. */
 function firstWriteMs({ goneMs, writes }: Ending): number {
   const after = writes.filter(({ sentMs }) => sentMs >= goneMs).map(({ acknowledgedMs }) => acknowledgedMs - goneMs);
   if (after.length === 0) throw new Error('no write after the leader was gone');
@@ -79,24 +85,19 @@ function longestGapMs({ signalledMs, writes }: Ending): number {
   return longest;
 }
 
-async function repeat(context: CaseContext, how: 'kill' | 'stop'): Promise<Ending[]> {
+async function repeat(context: CaseContext, how: 'kill' | 'freeze' | 'stop'): Promise<Ending[]> {
   const cluster = await context.startCluster();
   const endings: Ending[] = [];
   for (let i = 0; i < context.sizes.leaderEnds; i++) {
     const leader = await cluster.leader();
     const others = await cluster.followers();
-    let ended = -1;
-    endings.push(
-      await whileWriting(others, async () => {
-        ended = await cluster.endMember(leader, how);
-      }),
-    );
-    await cluster.startMember(ended);
+    endings.push(await whileWriting(others, () => leader[how]()));
+    await cluster.startMember(await cluster.killMember(leader));
   }
   return endings;
 }
 
-async function whileWriting(others: readonly Server[], end: () => Promise<void>): Promise<Ending> {
+async function whileWriting(others: readonly Server[], end: () => Promise<void> | void): Promise<Ending> {
   const writers: Client[] = [];
   const writes: Write[] = [];
   const each = async (rest: readonly Server[]): Promise<Ending> => {

@@ -1,15 +1,17 @@
-/** A small cluster's load on each kind of disk, and during a compaction and a reboot on the slowest kind. */
+/** A small cluster's load on each kind of disk, across zones, and during a compaction and a reboot on the slowest kind. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BenchCase, type CaseContext, cost, inPhase, type Measurement } from '../case.ts';
 import { syncFileSystem } from '../disks/device.ts';
-import { compact, COMPACTED, JOBS } from '../disks/jobs.ts';
-import { PROFILES } from '../disks/profiles.ts';
+import { JOBS, measureCompaction } from '../disks/jobs.ts';
+import { type ProfileName, PROFILES } from '../disks/profiles.ts';
 import { type Rig, withRig } from '../disks/rig.ts';
 import { podsIn, Traffic, Workload } from '../disks/traffic.ts';
 import type { ClientFigures } from '../disks/verdicts.ts';
-import type { DiskSizes } from '../sizes.ts';
 
 const WRITES_PER_SECOND = 60;
+const ALL_PROFILES = Object.keys(PROFILES) as ProfileName[];
+/** These pass the test in docs/production.md. */
+const RECOMMENDED: readonly ProfileName[] = ['cloud', 'network'];
 
 export const disksCase: BenchCase = {
   name: 'disks',
@@ -17,23 +19,40 @@ export const disksCase: BenchCase = {
   isOptIn: true,
   needsMutualTls: true,
   needsDevices: true,
-  run: async (context) => {
-    const { spec, dir, sizes } = context;
-    const settings = { ...sizes.disks, writesPerSecond: WRITES_PER_SECOND };
-    return [
-      ...inPhase('local', await onLocalDisk(context)),
-      ...(await withRig(spec, dir, settings, (rig) => onDevices(rig, sizes.disks))),
-    ];
-  },
+  run: async (context) => [
+    ...inPhase('local', await onLocalDisk(context)),
+    ...(await afterWrites(context, context.sizes.disks.warmupWrites, (rig) => onDevices(rig, ALL_PROFILES))),
+  ],
+};
+
+export function zonesCase(roundTripMs: number): BenchCase {
+  return {
+    ...disksCase,
+    name: `zones-${roundTripMs}ms`,
+    family: 'zones',
+    title: `${WRITES_PER_SECOND} writes per second on recommended disks, with members ${roundTripMs} ms apart`,
+    run: (context) =>
+      afterWrites(context, context.sizes.disks.warmupWrites, (rig) => onDevices(rig, RECOMMENDED), roundTripMs),
+  };
+}
+
+export const compactionCase: BenchCase = {
+  ...disksCase,
+  name: 'compaction',
+  title: 'all members compact on slow disks',
+  run: (context) =>
+    afterWrites(context, context.sizes.disks.compacted, async (rig) => {
+      const figures = await measureCompaction(rig, PROFILES.slow, false);
+      return [cost('duration', figures.seconds, 's'), ...clientFigures(figures)];
+    }),
 };
 
 export const rebootCase: BenchCase = {
   ...disksCase,
   name: 'reboot',
   title: 'a follower starts on a slow disk with an empty page cache',
-  run: ({ spec, dir, sizes }) =>
-    withRig(spec, dir, { ...sizes.disks, writesPerSecond: WRITES_PER_SECOND }, async (rig) => {
-      await rig.write(sizes.disks.compacted);
+  run: (context) =>
+    afterWrites(context, context.sizes.disks.compacted, async (rig) => {
       const figures = await JOBS['cold-start'].run(rig, PROFILES.slow);
       return [cost('until the first full list', figures.seconds, 's'), ...clientFigures(figures)];
     }),
@@ -56,25 +75,29 @@ async function onLocalDisk(context: CaseContext): Promise<Measurement[]> {
   return [...clientFigures(traffic.figures), cost('server CPU', cores, 'cores')];
 }
 
-async function onDevices(rig: Rig, { warmupWrites, seconds, compacted }: DiskSizes): Promise<Measurement[]> {
+async function onDevices(rig: Rig, profiles: readonly ProfileName[]): Promise<Measurement[]> {
   const measurements: Measurement[] = [];
-  await rig.write(warmupWrites);
-  for (const [name, profile] of Object.entries(PROFILES)) {
-    const figures = await rig.measure(profile, await rig.leader(), () => sleep(1000 * seconds));
+  for (const name of profiles) {
+    const figures = await rig.measure(PROFILES[name], await rig.leader(), () => sleep(1000 * rig.settings.seconds));
     measurements.push(...inPhase(name, clientFigures(figures)));
   }
-
-  // Both servers get the same time, because their compactions differ in length. The rest runs on instant devices.
-  await rig.write(compacted - warmupWrites);
-  const [leader, finished] = [await rig.leader(), rig.expectLog(COMPACTED)];
-  const compaction = await rig.measure(PROFILES.slow, leader, async () => {
-    await Promise.all([compact(leader, false), sleep(2000 * seconds)]);
-  });
-  await finished();
-  return [...measurements, ...inPhase('compaction', clientFigures(compaction))];
+  return measurements;
 }
 
-function clientFigures({ writeMs, readMs, errors, failedOrSlow }: ClientFigures): Measurement[] {
+/** Runs `use` on a filled cluster, after this many writes. */
+function afterWrites<T>(
+  { spec, dir, sizes }: CaseContext,
+  writes: number,
+  use: (rig: Rig) => Promise<T>,
+  roundTripMs = 0,
+): Promise<T> {
+  return withRig(spec, dir, { ...sizes.disks, writesPerSecond: WRITES_PER_SECOND, roundTripMs }, async (rig) => {
+    await rig.write(writes);
+    return use(rig);
+  });
+}
+
+function clientFigures({ writeMs, readMs, sent, errors, failedOrSlow }: ClientFigures): Measurement[] {
   return [
     { ...cost('write p50', writeMs.p50, 'ms'), headline: true },
     cost('write p99', writeMs.p99, 'ms'),
@@ -82,5 +105,6 @@ function clientFigures({ writeMs, readMs, errors, failedOrSlow }: ClientFigures)
     cost('read p99', readMs.p99, 'ms'),
     cost('failed requests', errors.length, 'requests'),
     cost('failed or over 1 s', failedOrSlow, 'requests'),
+    cost('share failed or over 1 s', (100 * failedOrSlow) / sent, '%'),
   ];
 }

@@ -21,7 +21,7 @@ const VERSIONS_PER_MEGABYTE = 36;
 const WARM_UP_WRITES_PER_MEGABYTE = 6;
 const PAGE_KEYS = 10_000;
 const COMPACTIONS = 10;
-export const COMPACTED = 'finished scheduled compaction';
+const COMPACTED = 'finished scheduled compaction';
 
 export interface Job {
   readonly goal: Goal;
@@ -56,6 +56,11 @@ async function ordinary(rig: Rig, profile: Profile): Promise<Figures> {
 async function compaction(rig: Rig, profile: Profile, physical: boolean): Promise<Figures> {
   await dropHistory(rig);
   await rig.write(VERSIONS_PER_MEGABYTE * rig.settings.megabytes);
+  return measureCompaction(rig, profile, physical);
+}
+
+/** Compacts all history. A physical compaction ends with the leader's response, and another when all members have finished. */
+export async function measureCompaction(rig: Rig, profile: Profile, physical: boolean): Promise<Figures> {
   const [leader, finished] = [await rig.leader(), rig.expectLog(COMPACTED)];
   const figures = await rig.measure(profile, leader, async () => {
     await compact(leader, physical);
@@ -201,7 +206,7 @@ async function dropHistory(rig: Rig): Promise<void> {
   await finished();
 }
 
-export function compact(member: Member, physical: boolean): Promise<void> {
+function compact(member: Member, physical: boolean): Promise<void> {
   return withClient(member, async (client) => client.compact({ revision: await client.revision(), physical }));
 }
 

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '#core/base/assert.ts';
 import { Cluster, type MemberStatus } from '../../test/support/cluster.ts';
 import { Client } from '../load/client.ts';
+import { type Link, planCluster } from '../servers/link.ts';
 import { filesBelow } from '../servers/proc.ts';
 import { type MemberPlace, newPlace, Server, type ServerSpec } from '../servers/server.ts';
 import { compile, Device } from './device.ts';
@@ -26,6 +27,8 @@ export interface RigSettings {
   readonly writesPerSecond: number;
   /** The time of a measurement that has no end of its own. */
   readonly seconds: number;
+  /** Between the members. Default: none. */
+  readonly roundTripMs?: number;
 }
 
 export interface Member {
@@ -73,6 +76,7 @@ export class Rig extends Cluster<Member> {
   readonly #deviceProgram: string;
   readonly #lockProgram: string;
   readonly #members = new Set<Member>();
+  #link: Link | undefined;
 
   constructor(spec: ServerSpec, dir: string, settings: RigSettings) {
     super();
@@ -90,10 +94,10 @@ export class Rig extends Cluster<Member> {
   }
 
   async fill(): Promise<void> {
-    const places: MemberPlace[] = [];
-    for (let i = 1; i <= RIG_MEMBERS; i++) places.push(await this.newPlace(`member${i}`));
-    const initialCluster = places.map((place) => place.initialCluster).join(',');
-    const members = places.map((place) => this.add({ ...place, initialCluster }));
+    const { roundTripMs = 0 } = this.settings;
+    const { places, link } = await planCluster(this.dir, RIG_MEMBERS, this.#spec.hasSecurePeers, roundTripMs);
+    this.#link = link;
+    const members = places.map((place) => this.add(place));
     await Promise.all(members.map((member) => this.start(member)));
     const { port } = (await this.leader()).place;
     await this.workload.fill(port);
@@ -194,6 +198,7 @@ export class Rig extends Cluster<Member> {
 
   async stop(): Promise<void> {
     for (const member of this.#members) await this.remove(member);
+    this.#link?.close();
   }
 
   /** For the exit of the process, which kills the members. */

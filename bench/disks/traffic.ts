@@ -96,6 +96,7 @@ export class Traffic {
   readonly #workload: Workload;
   readonly #clients: Client[] = [];
   readonly #pending = new Set<Promise<unknown>>();
+  #sent = 0;
   #slowSuccesses = 0;
 
   constructor(workload: Workload) {
@@ -105,7 +106,7 @@ export class Traffic {
   get figures(): ClientFigures {
     const of = (all: Latencies): Percentiles => ({ p50: all.percentileMs(50), p99: all.percentileMs(99) });
     const failedOrSlow = this.#errors.length + this.#slowSuccesses;
-    return { writeMs: of(this.#writes), readMs: of(this.#reads), errors: this.#errors, failedOrSlow };
+    return { writeMs: of(this.#writes), readMs: of(this.#reads), sent: this.#sent, errors: this.#errors, failedOrSlow };
   }
 
   async addMember(port: number): Promise<void> {
@@ -128,6 +129,7 @@ export class Traffic {
 
   #send(latencies: Latencies, call: (client: Client) => Promise<unknown>): void {
     const client = this.#clients[Math.floor(this.#workload.random() * this.#clients.length)] as Client;
+    this.#sent++;
     const startMs = performance.now();
     const request = call(client)
       .then(() => (this.#slowSuccesses += Number(performance.now() - startMs > SLOW_MS)))

@@ -27,6 +27,7 @@ export interface Growth {
 export interface ClientFigures {
   readonly writeMs: Percentiles;
   readonly readMs: Percentiles;
+  readonly sent: number;
   /** One for each failed request. */
   readonly errors: readonly string[];
   /** The requests that failed or took over a second. */

@@ -112,7 +112,7 @@ export class Deployment {
   /** Kills a member of a cluster, and starts it again on the same ports. */
   async restart(member: Server): Promise<void> {
     const cluster = this.#cluster as Cluster;
-    await cluster.startMember(await cluster.endMember(member, 'kill'));
+    await cluster.startMember(await cluster.killMember(member));
     this.#servers = cluster.running;
   }
 

@@ -1,10 +1,9 @@
 /** Members of one cluster under measurement, all on this machine. */
 import { join } from 'node:path';
 import { Cluster as BaseCluster, type MemberStatus } from '../../test/support/cluster.ts';
-import { freePort } from '../../test/support/free-port.ts';
 import { Client } from '../load/client.ts';
-import { Link } from './link.ts';
-import { type MemberPlace, newPlace, Server, type ServerSpec, type StartOptions } from './server.ts';
+import { type Link, planCluster } from './link.ts';
+import { type MemberPlace, Server, type ServerSpec, type StartOptions } from './server.ts';
 
 /** How to start the member with this number, counted from 0. */
 export type ClusterOptions = (member: number) => Pick<StartOptions, 'probe' | 'flags' | 'wrapper'>;
@@ -26,20 +25,9 @@ export class Cluster extends BaseCluster<Server> {
     options: ClusterOptions = () => ({}),
     roundTripMs = 0,
   ): Promise<Cluster> {
-    const places: MemberPlace[] = [];
-    for (let i = 1; i <= count; i++) places.push(await newPlace(`bench${i}`, spec.hasSecurePeers));
-    const initialCluster = places.map((place) => place.initialCluster).join(',');
-    const isApart = count > 1 && roundTripMs > 0;
-    const members: (MemberPlace & { listenPeerPort: number })[] = [];
-    for (const place of places)
-      members.push({ ...place, initialCluster, listenPeerPort: isApart ? await freePort() : place.peerPort });
-    const routes = members.map(({ peerPort, listenPeerPort }) => ({
-      listenPort: peerPort,
-      targetPort: listenPeerPort,
-    }));
-    const link = isApart ? await Link.open(dir, roundTripMs, routes) : undefined;
-    const cluster = new Cluster(spec, dir, members, options, link);
-    return cluster.bootstrap(() => Promise.all(members.map((_, i) => cluster.startMember(i))));
+    const { places, link } = await planCluster(dir, count, spec.hasSecurePeers, roundTripMs);
+    const cluster = new Cluster(spec, dir, places, options, link);
+    return cluster.bootstrap(() => Promise.all(places.map((_, i) => cluster.startMember(i))));
   }
 
   private constructor(
@@ -61,7 +49,7 @@ export class Cluster extends BaseCluster<Server> {
     return this.#members.filter((member) => member !== undefined);
   }
 
-  /** After endMember, restarts the member with the same data and ports. */
+  /** After killMember, restarts the member with the same data and ports. */
   async startMember(number: number): Promise<void> {
     const place = this.#places[number] as MemberPlace;
     this.#members[number] = await Server.start(this.#spec, {
@@ -72,10 +60,10 @@ export class Cluster extends BaseCluster<Server> {
     });
   }
 
-  /** Stops or kills a member, and resolves with its number once its process has exited. */
-  async endMember(member: Server, how: 'stop' | 'kill'): Promise<number> {
+  /** Kills a member, and resolves with its number once its process has exited. */
+  async killMember(member: Server): Promise<number> {
     const number = this.#members.indexOf(member);
-    await member[how]();
+    await member.kill();
     this.#members[number] = undefined;
     return number;
   }

@@ -6,11 +6,34 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { killAtExit } from '../../scripts/cluster/member-process.ts';
+import { freePort } from '../../test/support/free-port.ts';
 import { cpuSeconds } from './proc.ts';
+import { type MemberPlace, newPlace } from './server.ts';
 
 export interface Route {
   readonly listenPort: number;
   readonly targetPort: number;
+}
+
+/** The addresses of a new cluster's members, and the link between them if they are apart. */
+export async function planCluster(
+  dir: string,
+  count: number,
+  hasSecurePeers: boolean | undefined,
+  roundTripMs: number,
+): Promise<{ readonly places: readonly MemberPlace[]; readonly link: Link | undefined }> {
+  const isApart = count > 1 && roundTripMs > 0;
+  const members: (MemberPlace & { listenPeerPort: number })[] = [];
+  for (let i = 1; i <= count; i++) {
+    const place = await newPlace(`bench${i}`, hasSecurePeers);
+    members.push({ ...place, listenPeerPort: isApart ? await freePort() : place.peerPort });
+  }
+  const initialCluster = members.map((place) => place.initialCluster).join(',');
+  const routes = members.map(({ peerPort, listenPeerPort }) => ({ listenPort: peerPort, targetPort: listenPeerPort }));
+  return {
+    places: members.map((place) => ({ ...place, initialCluster })),
+    link: isApart ? await Link.open(dir, roundTripMs, routes) : undefined,
+  };
 }
 
 export class Link {

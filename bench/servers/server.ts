@@ -146,8 +146,12 @@ export class Server {
     return (await this.#loop?.read())?.fullCollections ?? 0;
   }
 
-  async pausedDuring(work: () => Promise<void>): Promise<void> {
+  freeze(): void {
     process.kill(this.pid, 'SIGSTOP');
+  }
+
+  async pausedDuring(work: () => Promise<void>): Promise<void> {
+    this.freeze();
     await work().finally(() => this.#process.child.kill('SIGCONT'));
   }
 

@@ -9,6 +9,7 @@ const ORDINARY: Row = {
   seconds: 10,
   writeMs: { p50: 10, p99: 50 },
   readMs: { p50: 1, p99: 5 },
+  sent: 450,
   failedOrSlow: 0,
   requests: { reads: 0, readBytes: 0, writes: 0, writtenBytes: 0, flushes: 0 },
   errors: [],
