@@ -13,7 +13,7 @@ import {
   skipReason,
   type SkipReason,
 } from './objects.ts';
-import { holdsKeptClaim, losesNamespace } from './newer-objects.ts';
+import { holdsKeptClaim, losesNamespace, releasesStorage } from './newer-objects.ts';
 import { applyExclusions, checkPlanSize, ENTRY_BYTES, type UndoRequest } from './request.ts';
 import { versionBeforeDeletion } from './rewind.ts';
 import { underRoot, type Scope } from './scope.ts';
@@ -28,6 +28,8 @@ export const CHANGED_MEANWHILE = 'changed after the plan was made';
 const OTHER_STORAGE =
   'was created again, and replacing it could delete the new volume: scale its workload to 0, ' +
   'delete it with kubectl, and repeat this command';
+const NEWER_CLAIM =
+  'is newer, but stays, because its removal could delete its storage: delete it with kubectl, or name it in --exclude';
 
 /** undefined: the key needs nothing. */
 type Decision = Step | Problem | SkipReason | undefined;
@@ -81,6 +83,7 @@ async function decideNewer(request: UndoRequest, live: KeyValue): Promise<Decisi
   const reason = await skipReason(request.cluster, NOW, request.scope, live);
   if (reason !== undefined || !request.removeNewer) return reason ?? 'newer';
   if (isLeaseObject(request.scope, live.key) && !(await losesNamespace(request, live))) return 'liveLease';
+  if (await releasesStorage(request, live)) return problem(live, NEWER_CLAIM);
   return (await holdsKeptClaim(request, live)) ? 'boundVolume' : stepFor(request, undefined, live);
 }
 

@@ -65,7 +65,7 @@ export async function lostVolumes(cluster: Cluster, scope: Scope, steps: readonl
     .map(([{ key }]) => ({ key, reason: 'the object comes back, but its reclaim policy has deleted the contents' }));
   const restored = new Set(volumes.map(([{ object }]) => object?.name));
   for (const [{ key, object }, claim] of written(recreated, 'persistentvolumeclaims')) {
-    const name = readObject(claim, ({ fields }) => fields.message(2, 'spec').text(3, 'volumeName')) ?? '';
+    const name = volumeNameOf(claim);
     if (name === '' || restored.has(name)) continue;
     const volume = await keyAt(cluster, registryKey(scope, `persistentvolumes/${name}`), NOW);
     if (volume !== undefined && isOpaque(volume.value))
@@ -80,6 +80,11 @@ export async function lostVolumes(cluster: Cluster, scope: Scope, steps: readonl
   return lost;
 }
 
+/** Empty if the claim is not bound, or is encrypted. */
+export function volumeNameOf(claim: Uint8Array): string {
+  return readObject(claim, ({ fields }) => fields.message(2, 'spec').text(3, 'volumeName')) ?? '';
+}
+
 /** Why a claim cannot have its volume back; undefined if it can. */
 function lossOf(volume: Uint8Array | undefined, claimUid: string | undefined): string | undefined {
   if (volume === undefined) return 'has been deleted';
@@ -88,7 +93,7 @@ function lossOf(volume: Uint8Array | undefined, claimUid: string | undefined): s
   return isTerminating(volume) || isDeletedWithClaim(volume) ? 'is being deleted' : undefined;
 }
 
-function isDeletedWithClaim(volume: Uint8Array): boolean {
+export function isDeletedWithClaim(volume: Uint8Array): boolean {
   return (
     readObject(volume, ({ fields }) => fields.message(2, 'spec').text(5, 'persistentVolumeReclaimPolicy')) === 'Delete'
   );

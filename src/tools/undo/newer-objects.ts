@@ -4,6 +4,7 @@ import type { KeyValue } from '#core/gen/mvccpb.ts';
 import { readObject } from '#core/kubernetes/fields.ts';
 import { parseKey } from '#core/kubernetes/key.ts';
 import { keyAt, NOW, scan, withPrefix } from './history.ts';
+import { isDeletedWithClaim, volumeNameOf } from './losses.ts';
 import { isOpaque, isSameObject } from './objects.ts';
 import type { UndoRequest } from './request.ts';
 import { inScope, namespaceKey, narrower, registryKey } from './scope.ts';
@@ -19,13 +20,27 @@ const CLAIMS = 'persistentvolumeclaims/';
 const anyClaimKept = new WeakMap<UndoRequest, Promise<boolean>>();
 
 /** Whether the plan also removes the object's namespace. */
-export async function losesNamespace(
-  { history, scope, revision, excluded }: UndoRequest,
-  live: KeyValue,
-): Promise<boolean> {
+export async function losesNamespace(request: UndoRequest, live: KeyValue): Promise<boolean> {
+  const { history, scope, revision } = request;
   const key = namespaceKey(scope, parseKey(live.key, scope.root)?.namespace ?? '');
-  if (!inScope(scope, key) || excluded.some((prefix) => startsWithBytes(key, prefix))) return false;
-  return (await keyAt(history, key, revision)) === undefined;
+  return covers(request, key) && (await keyAt(history, key, revision)) === undefined;
+}
+
+/** Whether it is a claim whose removal could make Kubernetes delete the storage, because the plan leaves its volume bound. */
+export async function releasesStorage(request: UndoRequest, live: KeyValue): Promise<boolean> {
+  const { cluster, history, scope, revision, revertModified } = request;
+  if (parseKey(live.key, scope.root)?.resource !== 'persistentvolumeclaims') return false;
+  const name = volumeNameOf(live.value);
+  const key = registryKey(scope, `persistentvolumes/${name}`);
+  if (isOpaque(live.value)) return !covers(request, key);
+  if (name === '') return false;
+  if (covers(request, key) && (revertModified || (await keyAt(history, key, revision)) === undefined)) return false;
+  const volume = await keyAt(cluster, key, NOW);
+  return volume !== undefined && (isOpaque(volume.value) || isDeletedWithClaim(volume.value));
+}
+
+function covers({ scope, excluded }: UndoRequest, key: Uint8Array): boolean {
+  return inScope(scope, key) && !excluded.some((prefix) => startsWithBytes(key, prefix));
 }
 
 /** Whether it is the volume of a claim that undo leaves in place. An encrypted volume may be that of any claim. */

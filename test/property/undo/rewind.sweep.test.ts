@@ -142,3 +142,25 @@ test('a rewind refuses a revision at which the tenant had no keys', async () => 
   put(cluster, `${ROOT}namespaces/x`);
   await expect(rewind(cluster, 1)).rejects.toThrow('no such keys existed');
 });
+
+test.each([
+  ['Delete', 'a namespace', false],
+  ['Delete', 'all but the volumes', false],
+  ['Delete', 'all', true],
+  ['Retain', 'a namespace', true],
+  ['encrypted', 'a namespace', false],
+  ['encrypted', 'all', true],
+])('with the policy %s, a rewind of %s removes a newer claim: %s', async (policy, keys, isRemoved) => {
+  const cluster = new MemoryCluster();
+  const revision = put(cluster, `${ROOT}namespaces/x`);
+  const [claim, volume] = [`${ROOT}persistentvolumeclaims/x/data`, `${ROOT}persistentvolumes/disk`];
+  put(cluster, claim, { rest: message(2, field(3, 'disk')) });
+  put(cluster, volume, { rest: message(2, message(4, field(2, 'x'), field(3, 'data')), field(5, policy)) });
+  for (const key of policy === 'encrypted' ? [claim, volume] : []) cluster.put(key, utf8Encode('k8s:enc:aesgcm:v1:k:'));
+  const scope = { root, prefix: root, namespaces: keys === 'a namespace' ? ['x'] : [] };
+  const excluded = keys === 'all but the volumes' ? [utf8Encode(`${ROOT}persistentvolumes/`)] : [];
+  const options = { isRewind: true, revertModified: true, removeNewer: true };
+  const { groups, problems } = await planOn(cluster, { scope, revision, excluded, ...options });
+  expect(groups.flat().some(({ key }) => text(key) === claim)).toBe(isRemoved);
+  expect(problems.map(({ key }) => text(key))).toEqual(isRemoved ? [] : [claim]);
+});

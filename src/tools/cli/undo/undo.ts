@@ -56,17 +56,16 @@ function failureOf(args: Args, report: PlanReport): string | undefined {
   if (blockers.length > 0) return `${blockers.join('; ')}. Nothing was changed`;
   if (applied === undefined) return undefined;
   if (applied.error !== undefined)
-    return `${applied.error}. At least ${progress(report)}; repeat the command${fixedTarget(args, report)} to continue`;
+    return `${applied.error}. At least ${progress(report)}; repeat the command${fixedTarget(args, report)} to continue.${wayBack(args, report)}`;
   const failed = problems.length + applied.problems.length;
   if (failed === 0) return undefined;
-  return `${progress(report)}. Keys that are not fully restored: ${failed}; see the lines that begin with "problem"`;
+  return `${progress(report)}. Keys that are not fully restored: ${failed}; see the lines that begin with "problem".${wayBack(args, report)}`;
 }
 
 function conclusion(args: Args, report: PlanReport): string {
   const omitted = report.related.reduce((sum, { keys }) => sum + keys, 0);
   const rest = omitted === 0 ? '' : ` Keys that need the commands above: ${omitted}.`;
-  const back = isSet(args, 'rewind') ? ` To take the rewind back, rewind with --to-revision=${report.plannedAt}.` : '';
-  if (report.applied !== undefined) return `Done: ${progress(report)}.${rest}${back}`;
+  if (report.applied !== undefined) return `Done: ${progress(report)}.${rest}${wayBack(args, report)}`;
   if (report.steps.length === 0) return `There is nothing to write.${rest}`;
   const guard =
     isSet(args, 'revert-modified') || isSet(args, 'remove-newer') ? ` --planned-at=${report.plannedAt}` : '';
@@ -75,6 +74,11 @@ function conclusion(args: Args, report: PlanReport): string {
     ...report.afterwards,
     `Nothing was changed. To carry out this plan, add --apply${guard}${fixedTarget(args, report)}`,
   ].join('\n');
+}
+
+/** A failed run names it too, because a repetition starts from the half-rewound state. */
+function wayBack(args: Args, { plannedAt }: PlanReport): string {
+  return isSet(args, 'rewind') ? ` To take the rewind back, rewind with --to-revision=${plannedAt}.` : '';
 }
 
 /** A time such as 10m means another state in the next run. */
