@@ -37,6 +37,6 @@ export interface CallEnvironment {
   readonly userOf: (caller: Caller) => string;
   /** Called when a handler throws an unexpected error. The client receives Internal. */
   readonly onPanic: (error: unknown) => void;
-  /** Throws WireError for a request that must not be decoded. */
-  readonly checkRequest: (request: Uint8Array) => void;
+  /** Throws WireError or EtcdError for a request that must not be decoded. */
+  readonly checkRequest: (path: string, request: Uint8Array) => void;
 }

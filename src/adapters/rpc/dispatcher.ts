@@ -40,8 +40,8 @@ export interface DispatcherOptions {
   readonly warnUnaryMs?: number;
   /** See CallEnvironment. */
   readonly userOf?: CallEnvironment['userOf'];
-  /** Validates every request before its handler runs. Throws WireError. */
-  readonly checkRequest?: (request: Uint8Array) => void;
+  /** Validates every request before its handler runs. */
+  readonly checkRequest?: CallEnvironment['checkRequest'];
   /** Called when a handler throws an unexpected error. The error is logged, and the client receives Internal. */
   readonly onPanic?: (error: unknown) => void;
 }

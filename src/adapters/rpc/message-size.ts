@@ -4,6 +4,7 @@
  */
 import { etcdError } from '#core/base/etcd-error.ts';
 import { WireError, WireReader } from '#core/base/wire.ts';
+import { KVService } from '#core/gen/services.ts';
 
 /** Messages up to this size are not checked: they cannot contain enough fields to matter. */
 const SMALL_BYTES = 16 * 1024;
@@ -15,6 +16,12 @@ const FIELDS_MAX = 20_000;
  */
 const NESTED_OPS_FACTOR = 32;
 const NESTED_FIELDS_MIN = 65_536;
+
+/** Runs before anything decodes a request: its handler, its span or the log of slow requests. */
+export function checkRequestSize(path: string, message: Uint8Array, txnOpsMax: number): void {
+  checkFields(message, txnOpsMax);
+  if (path === KVService.methods.Txn.path) checkTxnSize(message, txnOpsMax);
+}
 
 /** Throws WireError if the message is malformed or has more fields than a request may have. */
 export function checkFields(message: Uint8Array, txnOpsMax = 0): void {

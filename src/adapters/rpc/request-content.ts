@@ -1,6 +1,5 @@
 /** Formats a request with keys for the log as etcd does. Values are replaced by their size. */
 
-import { EtcdError } from '#core/base/etcd-error.ts';
 import { WireError } from '#core/base/wire.ts';
 import {
   CompareResult,
@@ -20,18 +19,15 @@ import {
   decodeResignRequest,
 } from '#core/gen/v3electionpb.ts';
 import { decodeLockRequest, decodeUnlockRequest } from '#core/gen/v3lockpb.ts';
-import { checkTxnSize } from './message-size.ts';
 
 const KEY_BYTES_MAX = 128;
 const CHARS_MAX = 8 * 1024;
-/** Longer lists of a txn are not decoded for the log, whatever --max-txn-ops allows. */
-const TXN_OPS_MAX = 2048;
 
 const DECODERS: Readonly<Record<string, (bytes: Uint8Array) => object>> = {
   [KVService.methods.Range.path]: decodeRangeRequest,
   [KVService.methods.Put.path]: decodePutRequest,
   [KVService.methods.DeleteRange.path]: decodeDeleteRangeRequest,
-  [KVService.methods.Txn.path]: decodeBoundedTxn,
+  [KVService.methods.Txn.path]: decodeTxnRequest,
   [KVService.methods.RangeStream.path]: decodeRangeRequest,
   [LockService.methods.Lock.path]: decodeLockRequest,
   [LockService.methods.Unlock.path]: decodeUnlockRequest,
@@ -48,19 +44,13 @@ const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   target: CompareTarget,
 };
 
-/** A call that admission has rejected is logged too, and its handler has not checked the size. */
-function decodeBoundedTxn(bytes: Uint8Array): object {
-  checkTxnSize(bytes, TXN_OPS_MAX);
-  return decodeTxnRequest(bytes);
-}
-
-/** Empty for other methods, as in etcd, and for a malformed or oversized request. */
+/** Empty for other methods, as in etcd, and for a malformed request. */
 export function requestContent(path: string, request: Uint8Array): string {
   try {
     const text = fieldsOf(DECODERS[path]?.(request) ?? {});
     return text.length > CHARS_MAX ? `${text.slice(0, CHARS_MAX)}...` : text;
   } catch (error) {
-    if (error instanceof WireError || error instanceof EtcdError) return '';
+    if (error instanceof WireError) return '';
     throw error;
   }
 }

@@ -125,7 +125,7 @@ export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall
     const method = this.#method;
     if (method.kind === 'bidi_stream') {
       this.#guard(() => {
-        this.env.checkRequest(message);
+        this.env.checkRequest(this.path, message);
         this.span?.request(message);
         this.#onMessage?.(message);
       });
@@ -135,7 +135,7 @@ export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall
     if (this.#messages === 1) {
       this.heldBytes = message.length;
       this.#guard(() => {
-        this.env.checkRequest(message);
+        this.env.checkRequest(this.path, message);
         // Other streams last long by design.
         if (this.path === KVService.methods.RangeStream.path) this.timedRequest = message;
         this.span?.request(message);

@@ -41,7 +41,7 @@ export class UnaryCall extends CallBase implements CallReceiver {
       return;
     }
     try {
-      this.env.checkRequest(request);
+      this.env.checkRequest(this.path, request);
       this.timedRequest = request;
       admit(this.env, this.#method, this.metadata, request, 'unary');
       this.span?.request(request);

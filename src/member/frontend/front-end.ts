@@ -18,7 +18,7 @@ import type { MetricRegistry } from '#adapters/observability/metric-registry.ts'
 import type { TlsEndpoint } from '#adapters/platform/tls/tls-endpoint.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import { Dispatcher } from '#adapters/rpc/dispatcher.ts';
-import { checkFields } from '#adapters/rpc/message-size.ts';
+import { checkRequestSize } from '#adapters/rpc/message-size.ts';
 import type { RpcTracer } from '#adapters/rpc/rpc-tracer.ts';
 import { ServiceRegistry } from '#adapters/rpc/service-registry.ts';
 import { registerAuth } from '#adapters/rpc/services/auth-service.ts';
@@ -275,7 +275,7 @@ function makeDispatcher(
     electionTimeoutMs: config.electionMs,
     warnUnaryMs: config.warningUnaryRequestMs,
     userOf: (caller) => deps.member.server.authenticator.nameOf(caller),
-    checkRequest: (request) => checkFields(request, config.maxTxnOps),
+    checkRequest: (path, request) => checkRequestSize(path, request, config.maxTxnOps),
     onPanic: (error) => {
       // A failed assertion is fatal, because the state may be corrupt. Any other handler error fails only its call.
       if (error instanceof AssertionError) onFatal('internal error', error);

@@ -12,16 +12,11 @@ import { received } from '#core/apply/proposal.ts';
 import { isReadOnlyTxn } from '#core/apply/txn-kind.ts';
 import type { Server } from '#server/core.ts';
 import type { KvApi } from '#server/api/kv-api.ts';
-import { checkTxnSize } from '../message-size.ts';
 import type { ServiceRegistry } from '../service-registry.ts';
 import { BufferList, type UnaryResponse } from '../transport.ts';
 import { drained } from './drained.ts';
 
-export function registerKv(
-  registry: ServiceRegistry,
-  { core, limits }: Pick<Server, 'core' | 'limits'>,
-  kv: KvApi,
-): void {
+export function registerKv(registry: ServiceRegistry, { core }: Pick<Server, 'core'>, kv: KvApi): void {
   const { Range, Put, DeleteRange, Txn, Compact, RangeStream } = KVService.methods;
   registry.unary(
     Range.path,
@@ -40,7 +35,6 @@ export function registerKv(
     return messageOf(responseSegments(core.withHeader(response), encodeDeleteRangeResponse));
   });
   registry.unary(Txn.path, (ctx, bytes) => {
-    checkTxnSize(bytes, limits.txnOpsMax);
     const txn = received('txn', bytes);
     if (!isReadOnlyTxn(txn.request)) {
       return kv

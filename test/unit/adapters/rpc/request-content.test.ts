@@ -35,12 +35,6 @@ test('truncates long keys and large txns', () => {
   expect(requestContent('/etcdserverpb.KV/Txn', encodeTxnRequest({ success }))).toHaveLength(8 * 1024 + 3);
 });
 
-test('does not decode a txn with too many operations, which a call may have rejected before it checked the size', () => {
-  const compare = Array.from({ length: 70_000 }, () => ({}));
-  const nested = encodeTxnRequest({ success: [{ requestTxn: { compare } }] });
-  expect(requestContent('/etcdserverpb.KV/Txn', nested)).toHaveLength(0);
-});
-
 test('formats nothing for other services, whose requests may hold secrets', () => {
   expect(requestContent('/etcdserverpb.Lease/LeaseGrant', encodeLeaseGrantRequest({ TTL: 5 }))).toBe('');
 });
