@@ -219,12 +219,3 @@ describe('a member serves 6,000 traced requests and stops promptly with a trace 
     await expectServes(server, client);
   });
 });
-
-test('a txn with too many operations is not decoded for its span', async () => {
-  const collecting = await collector();
-  const { client } = await serve('quorate', collecting.address, 1_000_000);
-  const compare = Array.from({ length: 70_000 }, () => ({}));
-  await expect(client.txn({ success: [{ request_txn: { compare } }] })).rejects.toThrow('too many operations');
-  await until('its span', () => Promise.resolve(collecting.named('etcdserverpb.KV/Txn').length > 0));
-  expect(collecting.named('txn')).toEqual([]);
-});

@@ -9,7 +9,7 @@ import {
   type TxnRequest,
   type TxnRequestInit,
 } from '#core/gen/rpc.ts';
-import { checkFields, checkTxnSize } from '#adapters/rpc/message-size.ts';
+import { checkFields, checkRequestSize, checkTxnSize } from '#adapters/rpc/message-size.ts';
 
 const OPS_MAX = 128;
 const TOO_MANY = 'etcdserver: too many operations in txn request';
@@ -131,6 +131,13 @@ describe('the limit on the number of fields in a request', () => {
     expect(() =>
       checkFields(encodePutRequest({ key: Buffer.from('k'), value: Buffer.alloc(1_500_000) })),
     ).not.toThrow();
+  });
+
+  it('covers the nested lists of a txn, which its span and the log would otherwise decode', () => {
+    const compare = Array.from({ length: 70_000 }, () => ({}));
+    const nested = encodeTxnRequest({ success: [{ requestTxn: { compare } }] });
+    expect(() => checkRequestSize('/etcdserverpb.KV/Txn', nested, OPS_MAX)).toThrow(TOO_MANY);
+    expect(() => checkRequestSize('/etcdserverpb.KV/Put', nested, OPS_MAX)).not.toThrow();
   });
 
   it('rejects more than 20,000 fields', () => {
