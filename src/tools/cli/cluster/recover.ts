@@ -18,7 +18,7 @@ import type { Setup } from '../../cluster/setup.ts';
 import { stagingPathOf } from '../../cluster/staging.ts';
 import type { Context } from '../../cluster/steps.ts';
 import { keysOf, targetOf } from '../data/backup-commands.ts';
-import { BadArguments, text, type Args } from '../data/command-parts.ts';
+import { BadArguments, refuseTimeAgo, text, type Args } from '../data/command-parts.ts';
 import { columns } from './columns.ts';
 import { givenEndpoints, givenSettings, listOf, locked, optional, readInvitation, type Outcome } from './context.ts';
 import { withControlPlane, withTrial } from './kubeadm.ts';
@@ -90,6 +90,8 @@ function formerKeys({ context, installed }: Setup, args: Args, invitation?: Invi
 
 function sourcesOf(setup: Setup, args: Args): Sources {
   const generation = optional(args, 'generation');
+  // --apply must take the state that the rehearsal showed.
+  refuseTimeAgo(args, 'at-time');
   const target = { ...targetOf(args, 'at'), generation };
   const selector = ['generation', 'at-revision', 'at-time'].find((name) => name in args);
   const named = optional(args, 'from') ?? (selector === undefined ? undefined : BACKUP);

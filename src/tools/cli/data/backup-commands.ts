@@ -18,12 +18,12 @@ import {
   newMember,
   NEW_MEMBER_OPTIONS,
   pastTimeMs,
+  refuseTimeAgo,
   text,
   WITHOUT_USERS,
   type Args,
 } from './command-parts.ts';
 import { withLocalBackup } from './local-backup.ts';
-import { parseTimeMs } from './parse-time.ts';
 import type { BackedUpState, RestoreBackupOptions, Restored } from '#member/restore/restore-backup.ts';
 import { exitOnSignal } from '../temporary-files.ts';
 
@@ -164,13 +164,7 @@ function restoring(
           // Members with different states would get the same raised revision.
           if (member.prefix !== undefined && member.initialCluster.length > 1 && target.revision === undefined)
             throw new BadArguments('--prefix with several members needs --at-revision: give each the same one');
-          const isTimeAgo = target.timeMs !== undefined && parseTimeMs(text(args, 'at-time')) === undefined;
-          if (isTimeAgo && member.initialCluster.length > 1) {
-            throw new BadArguments(
-              'a time ago names another state on each member: give each the same time, such as ' +
-                `--at-time=${new Date(target.timeMs).toISOString()}`,
-            );
-          }
+          if (member.initialCluster.length > 1) refuseTimeAgo(args, 'at-time');
           return withBackupAt(text(args, 'from'), output, async (store) => {
             const { restoreBackup } = await import('#member/restore/restore-backup.ts');
             const exact = args['exact'] === true;

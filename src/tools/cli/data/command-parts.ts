@@ -100,6 +100,15 @@ export function pastTimeMs(args: Args, name: string): number {
   );
 }
 
+/** For a command whose runs must all select the same state. */
+export function refuseTimeAgo(args: Args, name: string): void {
+  if (!(name in args) || parseTimeMs(text(args, name)) !== undefined) return;
+  const time = new Date(pastTimeMs(args, name)).toISOString();
+  throw new BadArguments(
+    `a time ago names another state in each run: give each the same time, such as --${name}=${time}`,
+  );
+}
+
 /** A tenant's prefix. One that ends inside a name is refused, because /tenant-1 also covers /tenant-10/. */
 export function wholePrefix(args: Args, name: string): Uint8Array {
   if ([args[name]].flat().length > 1) throw new BadArguments(`--${name} can be given once`);

@@ -173,6 +173,7 @@ describe('the surviving states', () => {
     expect((await run('--at-time=1970-01-01T00:00:01.5Z')).error).toMatch(
       /has a gap after revision 5.*--at-revision=5/,
     );
+    expect((await run('--at-time=10m')).error).toMatch(/another state in each run.*--at-time=\d{4}-/);
     expect((await run(option)).out).toContain('up to revision 5 from backup');
     expect(readFileSync(join(dir, 'data/member/origin'), 'utf8')).toBe('origin-1111-5-25\n');
   });
