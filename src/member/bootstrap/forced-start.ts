@@ -5,6 +5,7 @@
  * Invariant: the member regains its vote only after the WAL has removed all other members. Otherwise a crash, followed
  * by a start without the flag, would let it vote in its old cluster without the log that it has lost.
  */
+import { ifReadable } from '#core/base/read-failure.ts';
 import type { Entry } from '#core/gen/raftpb.ts';
 import type { Cluster } from '#core/membership/cluster.ts';
 import type { Member } from '#core/membership/member.ts';
@@ -74,8 +75,11 @@ export function noteForced({ directory, config, options: { logger } }: LogDeps, 
   if (directory.read('forced') === true) {
     return logger.warn('--force-new-cluster was carried out by an earlier start, and does nothing now: leave it out');
   }
-  // Before the marker, so that a crash in between repeats both. A flag that outlived the disk does not choose an empty cluster.
-  if (log.isBootstrap !== true) directory.chooseOverBackup();
+  // A cluster that began empty and has not reached the backup may stand in for a lost one, whose history must stay.
+  const record = ifReadable(() => directory.read('backupHistory'));
+  const isStranger = log.isBootstrap === true || (record?.began === 'empty' && record.id === undefined);
+  // Before the marker, so that a crash in between repeats both.
+  if (!isStranger) directory.chooseOverBackup();
   directory.write('forced', true);
 }
 

@@ -100,6 +100,33 @@ test('flags that were left in place choose nothing while the backup is away', as
     .toEqual(['open', 'open']);
 });
 
+test.each([
+  ['has not reached the backup', false],
+  ['has no data', true],
+])('--force-new-cluster does not let a cluster that began empty and %s replace a history', async (_, isBackedUp) => {
+  const member = await SoleMember.start(cleanups);
+  const histories = async () => (await member.destination.lines()).map(({ history }) => history);
+  const flags = ['--restore-from=', '--initial-cluster-token=other'];
+  const folder = join(member.destination.dir, 'backup');
+  await member.putAndStop('real');
+  await member.loseVolume();
+  if (isBackedUp) {
+    await member.server.restart(flags);
+    await expect.poll(histories).toHaveLength(2);
+    await member.stop();
+  } else {
+    await rename(folder, `${folder}.away`);
+    await writeFile(folder, '');
+    await member.server.restart(flags);
+    await member.putAndStop('empty');
+    await rm(folder);
+    await rename(`${folder}.away`, folder);
+  }
+  await member.server.restart([...flags, '--force-new-cluster']);
+  await expect.poll(histories).toHaveLength(isBackedUp ? 3 : 2);
+  expect((await histories())[0]).toBe(isBackedUp ? 'current' : 'open');
+});
+
 test('a member on a rolled-back volume starts during a bucket outage, exits when the bucket returns, and leaves the backup intact', async () => {
   const { proxy, destination } = await startBucket(cleanups);
   const member = await SoleMember.start(cleanups, { destination });
