@@ -2,7 +2,7 @@
 # Three members on three nodes, each with its own volume: kubectl apply -n <namespace> -f statefulset.yaml
 # Applications connect to http://quorate:2379. For TLS or a backup, use the chart (docs/helm.md).
 # The NetworkPolicy admits the pods of this namespace. Add any other clients to its `from`.
-# Replace the image with yours: docker build -t registry.example/quorate:0.7.0 .
+# Replace the image with yours: docker build -t registry.example/quorate:0.8.0 .
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -156,7 +156,7 @@ spec:
             - --quota-backend-bytes=8589934592
             - --auto-compaction-mode=periodic
             - '--auto-compaction-retention=8h'
-          image: 'registry.example/quorate:0.7.0'
+          image: 'registry.example/quorate:0.8.0'
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

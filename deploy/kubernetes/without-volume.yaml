@@ -2,7 +2,7 @@
 # One member that restores its backup in each new pod: kubectl apply -n <namespace> -f without-volume.yaml
 # Applications connect to http://quorate-small:2379. Replace the bucket, and put its credentials into the Secret quorate-bucket.
 # The NetworkPolicy admits the pods of this namespace. Add any other clients to its `from`.
-# Replace the image with yours: docker build -t registry.example/quorate:0.7.0 .
+# Replace the image with yours: docker build -t registry.example/quorate:0.8.0 .
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -113,7 +113,7 @@ spec:
             - --bootstrap-configmap=quorate-small-bootstrap
             - '--backup-to=s3://my-backups/quorate-small'
             - '--restore-from=s3://my-backups/quorate-small'
-          image: 'registry.example/quorate:0.7.0'
+          image: 'registry.example/quorate:0.8.0'
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

@@ -8,7 +8,7 @@ export const ETCD_COMPAT_VERSION = '3.7.4';
 export const CLUSTER_VERSION_MAX = '3.8.0';
 
 /** quorate's version. scripts/gen-version.ts copies it from package.json. */
-export const QUORATE_VERSION = '0.7.0';
+export const QUORATE_VERSION = '0.8.0';
 
 export function versionText(): string {
   return [
