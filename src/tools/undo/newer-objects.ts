@@ -15,9 +15,10 @@ const AFTER_REMOVAL = {
   persistentvolumes: 'Delete the storage of the removed PersistentVolumes yourself: no controller knows of it now.',
 } as const;
 const CLAIMS = 'persistentvolumeclaims/';
+const VOLUMES = 'persistentvolumes/';
 
-/** Lets a plan read the claims once for all its encrypted volumes. */
-const anyClaimKept = new WeakMap<UndoRequest, Promise<boolean>>();
+/** Lets a plan read the claims once for all its encrypted objects. */
+const keepsSome = new WeakMap<UndoRequest, Promise<boolean>>();
 
 /** Whether the plan also removes the object's namespace. */
 export async function losesNamespace(request: UndoRequest, live: KeyValue): Promise<boolean> {
@@ -30,46 +31,57 @@ export async function losesNamespace(request: UndoRequest, live: KeyValue): Prom
 export async function releasesStorage(request: UndoRequest, live: KeyValue): Promise<boolean> {
   const { cluster, history, scope, revision, revertModified } = request;
   if (parseKey(live.key, scope.root)?.resource !== 'persistentvolumeclaims') return false;
+  if (isOpaque(live.value)) return keepsEncrypted(request);
   const name = volumeNameOf(live.value);
-  const key = registryKey(scope, `persistentvolumes/${name}`);
-  if (isOpaque(live.value)) return !covers(request, key);
-  if (name === '') return false;
+  const key = registryKey(scope, `${VOLUMES}${name}`);
+  const volume = name === '' ? undefined : await keyAt(cluster, key, NOW);
+  if (volume === undefined) return false;
+  if (isOpaque(volume.value)) return keepsEncrypted(request);
   if (covers(request, key) && (revertModified || (await keyAt(history, key, revision)) === undefined)) return false;
-  const volume = await keyAt(cluster, key, NOW);
-  return volume !== undefined && (isOpaque(volume.value) || isDeletedWithClaim(volume.value));
+  return isDeletedWithClaim(volume.value);
 }
 
 function covers({ scope, excluded }: UndoRequest, key: Uint8Array): boolean {
   return inScope(scope, key) && !excluded.some((prefix) => startsWithBytes(key, prefix));
 }
 
-/** Whether it is the volume of a claim that undo leaves in place. An encrypted volume may be that of any claim. */
+/** Whether it is the volume of a claim that undo leaves in place. */
 export async function holdsKeptClaim(request: UndoRequest, live: KeyValue): Promise<boolean> {
   const { cluster, scope } = request;
   if (parseKey(live.key, scope.root)?.resource !== 'persistentvolumes') return false;
-  if (isOpaque(live.value)) return anyClaimKept.getOrInsertComputed(request, keepsAnyClaim);
+  if (isOpaque(live.value)) return keepsEncrypted(request);
   const path = readObject(live.value, ({ fields }) => {
     const claim = fields.message(2, 'spec').message(4, 'claimRef');
     return `${claim.text(2, 'namespace')}/${claim.text(3, 'name')}`;
   });
   const key = registryKey(scope, `${CLAIMS}${path ?? ''}`);
   const claim = inScope(scope, key) ? await keyAt(cluster, key, NOW) : undefined;
-  return claim !== undefined && isKept(request, claim);
+  if (claim === undefined) return false;
+  return isOpaque(claim.value) ? keepsEncrypted(request) : isKept(request, claim);
 }
 
-async function keepsAnyClaim(request: UndoRequest): Promise<boolean> {
-  const { cluster, scope } = request;
+/** An encrypted claim or volume may be bound to any other, so it goes only if the plan rewinds them all. */
+function keepsEncrypted(request: UndoRequest): Promise<boolean> {
+  return keepsSome.getOrInsertComputed(request, keepsSomeStorage);
+}
+
+async function keepsSomeStorage(request: UndoRequest): Promise<boolean> {
+  const { cluster, scope, excluded, revertModified } = request;
+  const volumes = registryKey(scope, VOLUMES);
+  if (!revertModified || !inScope(scope, volumes)) return true;
+  if (excluded.some((prefix) => narrower(prefix, volumes) !== undefined)) return true;
   const prefix = narrower(scope.prefix, registryKey(scope, CLAIMS));
   if (prefix === undefined) return false;
   for await (const claim of scan(cluster, withPrefix(prefix), NOW)) if (await isKept(request, claim)) return true;
   return false;
 }
 
-/** A claim stays if it is excluded, or has replaced an earlier one. */
-async function isKept({ history, scope, revision, excluded }: UndoRequest, claim: KeyValue): Promise<boolean> {
-  if (excluded.some((prefix) => startsWithBytes(claim.key, prefix))) return true;
+/** A claim stays as it is if it is excluded, has replaced an earlier one, or is not reverted. */
+async function isKept(request: UndoRequest, claim: KeyValue): Promise<boolean> {
+  const { history, scope, revision, revertModified } = request;
+  if (!covers(request, claim.key)) return true;
   const earlier = await keyAt(history, claim.key, revision);
-  return earlier !== undefined && !isSameObject(scope, earlier, claim);
+  return earlier !== undefined && (!revertModified || !isSameObject(scope, earlier, claim));
 }
 
 export function removalAdvice(steps: readonly Step[]): string[] {

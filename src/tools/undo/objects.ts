@@ -20,7 +20,7 @@ export const SKIPPED = {
   event: 'Events',
   managed: 'Pods, Endpoints and other objects that their controllers maintain',
   opaquePod: 'encrypted Pods; those without a controller do not come back',
-  boundVolume: 'volumes that may belong to claims that were created again or are excluded',
+  boundVolume: 'volumes that may belong to claims that stay',
   internal: "the API server's own bookkeeping",
   excluded: 'excluded',
   otherDeletion: 'deleted separately; undo lists those deletions without --deletion and --to-revision',

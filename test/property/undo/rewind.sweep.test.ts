@@ -164,3 +164,35 @@ test.each([
   expect(groups.flat().some(({ key }) => text(key) === claim)).toBe(isRemoved);
   expect(problems.map(({ key }) => text(key))).toEqual(isRemoved ? [] : [claim]);
 });
+
+test('a plan removes a bound claim or its volume only if it also changes the other', async () => {
+  const [claim, volume] = [`${ROOT}persistentvolumeclaims/x/data`, `${ROOT}persistentvolumes/disk`];
+  const other = `${ROOT}persistentvolumeclaims/x/other`;
+  let removals = 0;
+  for (let choices = 0; choices < 2 ** 9; choices++) {
+    const isChosen = (bit: number): boolean => (choices & (1 << bit)) !== 0;
+    const cluster = new MemoryCluster();
+    const write = (key: string, isEncrypted: boolean, rest?: Uint8Array): number =>
+      isEncrypted
+        ? cluster.put(key, utf8Encode(`k8s:enc:aesgcm:v1:k:${cluster.revision}`))
+        : put(cluster, key, rest && { rest });
+    if (isChosen(0)) write(claim, isChosen(2));
+    if (isChosen(1)) write(volume, isChosen(3));
+    const revision = write(other, isChosen(2));
+    if (isChosen(4)) {
+      cluster.delete(other);
+      if (isChosen(2)) write(other, true);
+      else put(cluster, other, { uid: 'second' });
+    }
+    write(claim, isChosen(2), message(2, field(3, 'disk')));
+    write(volume, isChosen(3), message(2, message(4, field(2, 'x'), field(3, 'data')), field(5, 'Delete')));
+    const scope = { root, prefix: root, namespaces: isChosen(5) ? ['x'] : [] };
+    const excluded = [claim, volume].filter((_, i) => isChosen(6 + i)).map(utf8Encode);
+    const plan = await planOn(cluster, { scope, revision, excluded, revertModified: isChosen(8), removeNewer: true });
+    const actions = [claim, volume].map((key) => plan.groups.flat().find((step) => text(step.key) === key)?.action);
+    if (!actions.includes('remove')) continue;
+    removals++;
+    expect(actions, choices.toString(2)).not.toContain(undefined);
+  }
+  expect(removals).toBeGreaterThan(10);
+});
