@@ -244,13 +244,12 @@ export class OwnHistory {
   }
 
   #replaces({ newest, end }: History, hasRivals: boolean): boolean {
-    const { lineage, member } = this.#deps;
+    const { lineage } = this.#deps;
     const { id, began, replaces } = this.#record;
     // An election in the old cluster after the restore loses nothing.
     if (replaces !== undefined) return end.revision <= (replaces[newest.text] ?? 0);
     // An operator's choice counts once. Nothing says which of several histories a snapshot or a directory came from.
     if (id !== undefined || began === 'empty' || hasRivals) return false;
-    if (member.applied().revision === 1 && end.revision > 1) return false;
     const origin = began === 'chosen' ? undefined : lineage.origin;
     const hasOutgrown = origin?.clusterTag === clusterTagOf(newest.name) && end.revision > origin.lastRevision;
     return !hasOutgrown && end.index <= (lineage.superseded()[newest.text] ?? -1);

@@ -13,6 +13,7 @@ import type { PeerCalls } from '#server/peers/peer-transport.ts';
 import { membersIn } from '#server/raft/members-in-log.ts';
 import { forceNewCluster, membersAfter } from '#server/raft/forced-cluster.ts';
 import { rehearse } from '#server/raft/rehearsal.ts';
+import { hasNeverHeldKey } from './empty-store.ts';
 import { appendSynced, type LogDeps, type OpenedLog } from './open-log.ts';
 import { askPeers } from './waits.ts';
 
@@ -70,14 +71,19 @@ async function refuseRunning({ network, signal }: LogDeps, others: readonly Memb
 }
 
 /** Creates or removes the marker. Call after each successful start. */
-export function noteForced({ directory, config, options: { logger } }: LogDeps, log: OpenedLog): void {
+export function noteForced(
+  { directory, config, applied, options: { logger } }: LogDeps,
+  log: OpenedLog,
+  revision: number,
+): void {
   if (!config.forceNewCluster) return directory.remove('forced');
   if (directory.read('forced') === true) {
     return logger.warn('--force-new-cluster was carried out by an earlier start, and does nothing now: leave it out');
   }
-  // A cluster that began empty and has not reached the backup may stand in for a lost one, whose history must stay.
+  // A cluster without data, or one that began empty and has not reached the backup, may stand in for a lost one.
+  const unapplied = log.entries.filter(({ index }) => index > applied.index);
   const record = ifReadable(() => directory.read('backupHistory'));
-  const isStranger = log.isBootstrap === true || (record?.began === 'empty' && record.id === undefined);
+  const isStranger = hasNeverHeldKey(revision, unapplied) || (record?.began === 'empty' && record.id === undefined);
   // Before the marker, so that a crash in between repeats both.
   if (!isStranger) directory.chooseOverBackup();
   directory.write('forced', true);

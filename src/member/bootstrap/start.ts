@@ -394,7 +394,7 @@ class Start {
       repairFiles.repairs.completed(isReplacingDatabase(found) ? 'peer' : 'none');
     }
     this.#skipped.accept(logger);
-    noteForced(logDeps, log);
+    noteForced(logDeps, log, database.store.currentRev);
     moveEarlierOriginals({ config, files: directory.files, logger }, found.markers.automaticRestore?.importCopy);
     const verifier = this.#fileVerifier();
     await defragAtStart(database.backend, config.startDefragMegabytes, logger, verifier && copyCheck(verifier), signal);

@@ -3,14 +3,12 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { LocalHistory } from '#adapters/backup/lineage.ts';
 import type { Mark } from '#adapters/backup/names.ts';
 import { markOf } from '#adapters/backup/recent-entries.ts';
-import { WireError } from '#core/base/wire.ts';
-import { decodeInternalRaftRequest } from '#core/gen/raft-internal.ts';
-import { EntryType, type Entry } from '#core/gen/raftpb.ts';
 import type { FileSystem } from '#core/ports/file-system.ts';
 import type { DurableLog } from '#server/raft/durable-log.ts';
 import { membersAfter } from '#server/raft/forced-cluster.ts';
 import { WalError } from '#adapters/storage/wal/errors.ts';
 import { listSegments } from '#adapters/storage/wal/recovery.ts';
+import { hasNeverHeldKey } from '../bootstrap/empty-store.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
 
 /** Call before the member starts. undefined unless it is the only voter: any other member catches up from its leader. */
@@ -24,21 +22,9 @@ export function soleVoterHistory(state: MemberState, files: FileSystem, walDir: 
     lastIndex: entries.at(-1)?.index ?? logStart.index,
     revision: store.currentRev,
     revisionMax: store.currentRev + unapplied.length,
-    isEmpty: store.currentRev <= 1 && !unapplied.some(mayWriteKey),
+    isEmpty: hasNeverHeldKey(store.currentRev, unapplied),
     hasMark: (mark) => hasMark(log, mark),
   };
-}
-
-function mayWriteKey({ type, data }: Entry): boolean {
-  if (type !== EntryType.EntryNormal || data.length === 0) return false;
-  try {
-    const { put, txn } = decodeInternalRaftRequest(data);
-    return put !== undefined || txn !== undefined;
-  } catch (error) {
-    // A request of etcd's v2 API.
-    if (error instanceof WireError) return false;
-    throw error;
-  }
 }
 
 export async function hasMark(log: Pick<DurableLog, 'read'>, { index, hash }: Mark): Promise<boolean | undefined> {

@@ -114,17 +114,19 @@ test.each([
     await member.server.restart(flags);
     await expect.poll(histories).toHaveLength(2);
     await member.stop();
-  } else {
-    await rename(folder, `${folder}.away`);
-    await writeFile(folder, '');
+  }
+  await rename(folder, `${folder}.away`);
+  await writeFile(folder, '');
+  if (!isBackedUp) {
     await member.server.restart(flags);
     await member.putAndStop('empty');
-    await rm(folder);
-    await rename(`${folder}.away`, folder);
   }
   await member.server.restart([...flags, '--force-new-cluster']);
-  await expect.poll(histories).toHaveLength(isBackedUp ? 3 : 2);
-  expect((await histories())[0]).toBe(isBackedUp ? 'current' : 'open');
+  await member.putAndStop('forced');
+  await rm(folder);
+  await rename(`${folder}.away`, folder);
+  await member.server.restart(flags);
+  await expect.poll(histories).toEqual(['open', 'open']);
 });
 
 test('a member on a rolled-back volume starts during a bucket outage, exits when the bucket returns, and leaves the backup intact', async () => {
