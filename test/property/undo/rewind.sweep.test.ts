@@ -172,7 +172,7 @@ test('a plan removes a bound claim or its volume only if it also changes the oth
   for (let choices = 0; choices < 2 ** 9; choices++) {
     const isChosen = (bit: number): boolean => (choices & (1 << bit)) !== 0;
     const cluster = new MemoryCluster();
-    const write = (key: string, isEncrypted: boolean, rest?: Uint8Array): number =>
+    const write = (key: string, isEncrypted: boolean, rest?: Buffer): number =>
       isEncrypted
         ? cluster.put(key, utf8Encode(`k8s:enc:aesgcm:v1:k:${cluster.revision}`))
         : put(cluster, key, rest && { rest });
