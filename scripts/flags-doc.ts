@@ -54,7 +54,7 @@ const PREFIX_QUOTAS = `### Rules of prefix quotas
 
 ### Rules of a shortage
 
-The store is short of space when less than 10% is free, by \`--quota-backend-bytes\` or by its volume.
+The store is short of space when less than 10% is free, by \`--quota-backend-bytes\` or by its volume. The database file's free pages count as free.
 
 - The *excess* of a limited prefix is its history, plus its live bytes beyond its limit in bytes. With only a limit in keys, all live bytes count. A key belongs to its innermost limited prefix.
 - In a shortage, a prefix whose excess exceeds the free space rejects puts with \`prefix quota exceeded\`, until space is freed: by a compaction, and for live bytes by deletes before it. A member counts a put once per member, because all may admit one at once. Keys without a limit can still raise NOSPACE.
