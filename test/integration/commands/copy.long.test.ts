@@ -186,6 +186,24 @@ test('--verify misses a key as long as its lease is alive in the source', async 
   }
 });
 
+test('--verify accepts another store with the same IDs, keys and revisions as --dest-endpoints', async () => {
+  const twins: Target[] = [];
+  try {
+    for (const name of ['one', 'two']) {
+      const dataDir = join(backup.dir, name);
+      await quorateOutput('snapshot', 'restore', snapshot, '--prefix=/t/b/', `--data-dir=${dataDir}`);
+      twins.push(await Target.start('quorate', { dataDir }));
+    }
+    const [one, two] = await Promise.all(twins.map(({ client }) => client.range(under('/t/b/'))));
+    expect(one).toEqual(two);
+    const [from, to] = twins.map(({ server }) => server.endpoint);
+    const ends = [`--endpoints=${from}`, `--dest-endpoints=${to}`, '--dial-timeout=30s'];
+    expect(await quorateOutput('copy', ...ends, '--verify', '--prefix=/t/b/')).toContain('equals');
+  } finally {
+    for (const twin of twins) await twin.stop();
+  }
+});
+
 test('a rewind to a relative time names the revision, and restores it', async () => {
   await backup.untilHolds((await source.client.put({ key: '/r/kept', value: 'old' })).header.revision);
   const args = ['undo', ...root, `--from=${backup.url}`, '--prefix=/r/', '--rewind'];
@@ -203,6 +221,20 @@ describeTargets('copy', (target) => {
     expect((await copy('--move', ...args)).error).toMatch(/silently get nothing.*Nothing was written/);
     expect(await copy('--clone', ...args)).toMatchObject({ exitCode: 0, error: '' });
     expect(values(await contents(target(), '/t/a/'))).toEqual(values(expected(2, '/t/a/')));
+  });
+
+  test.each([
+    ['--verify', '/self/', 1],
+    ['--clone', '/self/inner/', 1],
+    ['--move', '/self/moved/', 1],
+    ['--clone', '/beside/', 0],
+  ])('%s to %s, with the source as --dest-endpoints, exits with %i', async (action, to, exitCode) => {
+    const { client, server } = target();
+    const { revision } = (await client.put({ key: '/self/key' })).header;
+    const ends = [`--endpoints=${server.endpoint}`, `--dest-endpoints=${server.endpoint}`, '--dial-timeout=30s'];
+    const result = await runQuorate('copy', ...ends, action, '--prefix=/self/', `--dest-prefix=${to}`);
+    expect(result).toMatchObject({ exitCode, error: exitCode === 0 ? '' : expect.stringContaining('same store') });
+    if (exitCode !== 0) expect((await client.range({ key: '/self/key' })).header.revision).toBe(revision);
   });
 
   test('moves more keys and bytes than a txn holds, with a lease', async () => {

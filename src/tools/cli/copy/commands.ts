@@ -13,7 +13,7 @@ const OPTIONS: Record<string, Options> = {
   prefix: { type: 'string', demandOption: true, describe: 'the keys with this prefix' },
   move: { type: 'boolean', describe: 'for the same clients: keep the lease IDs, and fail if the source changes' },
   clone: { type: 'boolean', describe: 'for other clients: copy one revision, with new leases' },
-  verify: { type: 'boolean', describe: 'write nothing, and fail unless the destination equals the source' },
+  verify: { type: 'boolean', describe: 'write no key, and fail unless the destination equals the source' },
   from: { type: 'string', describe: 'read "backup" (that of this machine\'s member), a backup URL or a snapshot file' },
   'key-file': KEY_OPTION,
   generation: { type: 'string', describe: 'with --from: a generation listed by quorate backups' },

@@ -1,13 +1,14 @@
 /** `quorate copy`: moves or clones a prefix, or compares it with its copy. */
 import type { Target } from '#adapters/backup/target.ts';
-import { concatBytes, startsWithBytes } from '#core/base/bytes.ts';
+import { concatBytes } from '#core/base/bytes.ts';
 import { isEtcdError } from '#core/base/etcd-error.ts';
 import { keyText } from '#core/base/key-text.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { compareCopy, copyPrefix } from '../../copy/copy.ts';
-import type { CopyRequest, CopyResult } from '../../copy/request.ts';
+import type { CopyRequest, CopyResult, Source } from '../../copy/request.ts';
 import { NOW, withPrefix } from '../../undo/history.ts';
+import { narrower } from '../../undo/scope.ts';
 import { Connection } from '../client/connection.ts';
 import { connectionSettings } from '../client/options.ts';
 import { targetOf } from '../data/backup-commands.ts';
@@ -45,6 +46,7 @@ export async function copy(command: CommandContext): Promise<string> {
   const report = await withDestination(context, destinationPrefix, (destination) =>
     withSource(context, prefix, target, ({ source, name, revision }) =>
       withRenewals(destination, async (keepAlive): Promise<CopyReport> => {
+        await refuseSameStore(source, destination, prefix, destinationPrefix);
         const mode = action === 'clone' ? action : 'move';
         const request = { source, destination, prefix, destinationPrefix, mode, revision, keepAlive } as const;
         const result = await (action === 'verify' ? compareCopy : copyPrefix)(request).catch(explainCompaction);
@@ -76,12 +78,35 @@ function copyOptions(args: Args): CopyOptions {
     throw new BadArguments('--move takes the newest state: use --clone for an earlier one');
   if (target.timeMs !== undefined && (!('from' in args) || snapshotPath(args) !== undefined))
     throw new BadArguments('--at-time needs --from with a continuous backup, because only that records times');
-  const overlaps = startsWithBytes(prefix, destinationPrefix) || startsWithBytes(destinationPrefix, prefix);
-  if (overlaps && !('from' in args) && !('dest-endpoints' in args))
+  if (overlap(prefix, destinationPrefix) && !('from' in args) && !('dest-endpoints' in args))
     throw new BadArguments(
       'the source and the destination overlap: give --dest-endpoints, or a separate --dest-prefix',
     );
   return { action, prefix, destinationPrefix, target };
+}
+
+function overlap(a: Uint8Array, b: Uint8Array): boolean {
+  return narrower(a, b) !== undefined;
+}
+
+/** A prefix always equals itself, and a copy inside the source's prefix would be deleted with it. */
+async function refuseSameStore(
+  source: Source,
+  destination: LiveCluster,
+  from: Uint8Array,
+  to: Uint8Array,
+): Promise<void> {
+  if (!(source instanceof LiveCluster) || !overlap(from, to)) return;
+  const isSame = await destination.isSameStore(source).catch((error: unknown) => {
+    throw new Error(`cannot check that the source and the destination are different stores: ${messageOf(error)}`, {
+      cause: error,
+    });
+  });
+  if (!isSame) return;
+  throw new Error(
+    '--endpoints and --dest-endpoints reach the same store, and the prefixes overlap: ' +
+      'correct --dest-endpoints, or give a separate --dest-prefix',
+  );
 }
 
 async function withDestination<T>(

@@ -1,4 +1,5 @@
 /** A running quorate or etcd cluster, as undo, copy and the drill use it. All calls but `usage` are etcd's. */
+import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Code, EtcdError, isEtcdError } from '#core/base/etcd-error.ts';
 import { decodeKeyValue, type KeyValue } from '#core/gen/mvccpb.ts';
@@ -16,12 +17,14 @@ import {
   encodeHashKVRequest,
   encodeLeaseGrantRequest,
   encodeLeaseKeepAliveRequest,
+  encodeLeaseRevokeRequest,
   encodeLeaseTimeToLiveRequest,
   encodeRangeRequest,
   encodeTxnRequest,
   type HashKVResponse,
   type LeaseTimeToLiveRequestInit,
   type LeaseTimeToLiveResponse,
+  type ResponseHeader,
   type StatusResponse,
 } from '#core/gen/rpc.ts';
 import { EMPTY } from '#core/base/bytes.ts';
@@ -42,6 +45,7 @@ import { watchHistory } from './watch-history.ts';
 /** Enough for an election. */
 const ATTEMPTS = 5;
 const RETRY_MS = 1000;
+const PROBE_TTL_SECONDS = 60;
 /** These releases respond to a progress request before the watcher has caught up, which would cut the history short. */
 const EARLY_PROGRESS = /^3\.(?:[0-3]\.\d+|4\.(?:[12]?\d|30)|5\.(?:\d|1[0-2]))(?!\d)/;
 
@@ -56,8 +60,19 @@ export class LiveCluster implements Cluster {
   }
 
   async currentRevision(): Promise<number> {
-    const request = encodeRangeRequest({ key: this.#readableKey, countOnly: true });
-    return decodeRangeResponse(await this.#call('KV/Range', request)).header?.revision ?? 0;
+    return (await this.#header())?.revision ?? 0;
+  }
+
+  /** Two stores can have equal IDs, keys and revisions. The proof is a new lease, which changes no key or revision. */
+  async isSameStore(other: LiveCluster): Promise<boolean> {
+    if ((await this.#header())?.clusterId !== (await other.#header())?.clusterId) return false;
+    const ID = await this.grantLease(BigInt.asUintN(63, randomBytes(8).readBigUInt64BE()), PROBE_TTL_SECONDS);
+    // After a linearizable read, the other member has applied the grant.
+    await other.#header();
+    const isShared = (await other.leaseTtl(ID)) !== undefined;
+    // This fails if the lease has expired, in which case its absence proves nothing.
+    await this.#call('Lease/LeaseRevoke', encodeLeaseRevokeRequest({ ID }));
+    return isShared;
   }
 
   async status(): Promise<StatusResponse> {
@@ -141,6 +156,11 @@ export class LiveCluster implements Cluster {
   /** A keep-alive stream with one request has the form of a unary call. */
   async renewLease(ID: bigint): Promise<void> {
     await this.#call('Lease/LeaseKeepAlive', encodeLeaseKeepAliveRequest({ ID }));
+  }
+
+  async #header(): Promise<ResponseHeader | undefined> {
+    const request = encodeRangeRequest({ key: this.#readableKey, countOnly: true });
+    return decodeRangeResponse(await this.#call('KV/Range', request)).header;
   }
 
   async #timeToLive(request: LeaseTimeToLiveRequestInit): Promise<LeaseTimeToLiveResponse> {
