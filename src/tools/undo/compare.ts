@@ -13,7 +13,7 @@ import {
   skipReason,
   type SkipReason,
 } from './objects.ts';
-import { holdsKeptClaim, losesNamespace, releasesStorage } from './newer-objects.ts';
+import { hasReplacedClaim, holdsKeptClaim, losesNamespace, releasesStorage } from './newer-objects.ts';
 import { applyExclusions, checkPlanSize, ENTRY_BYTES, type UndoRequest } from './request.ts';
 import { versionBeforeDeletion } from './rewind.ts';
 import { underRoot, type Scope } from './scope.ts';
@@ -30,6 +30,8 @@ const OTHER_STORAGE =
   'delete it with kubectl, and repeat this command';
 const NEWER_CLAIM =
   'is newer, but stays, because its removal could delete its storage: delete it with kubectl, or name it in --exclude';
+const REPLACED_CLAIM =
+  'is not reverted, because its claim was created again, and Kubernetes would delete the storage: name it in --exclude';
 
 /** undefined: the key needs nothing. */
 type Decision = Step | Problem | SkipReason | undefined;
@@ -105,6 +107,7 @@ async function decide(
   if (takesDeletionBack && isTerminating(wanted.value)) return problem(earlier, HISTORY_TOO_SHORT);
   if (live !== undefined && equalBytes(live.value, wanted.value)) return 'restored';
   if (live !== undefined && isOtherStorage(scope, earlier, live)) return problem(live, OTHER_STORAGE);
+  if (live !== undefined && (await hasReplacedClaim(request, wanted))) return problem(live, REPLACED_CLAIM);
   return stepFor(request, wanted, live);
 }
 

@@ -1,5 +1,5 @@
 /** Rewinds one of two tenants after random changes. The model is a copy of the store, and any problem is a needless refusal. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { applyPlan } from '#tools/undo/apply.ts';
@@ -195,4 +195,55 @@ test('a plan removes a bound claim or its volume only if it also changes the oth
     expect(actions, choices.toString(2)).not.toContain(undefined);
   }
   expect(removals).toBeGreaterThan(10);
+});
+
+describe.each([false, true])(
+  'with encryption %s, a plan removes neither a bound claim nor its volume',
+  (isEncrypted) => {
+    const [claim, volume] = [`${ROOT}persistentvolumeclaims/x/data`, `${ROOT}persistentvolumes/disk`];
+    test.each([
+      'the volume was created again',
+      'the volume changed after the plan',
+      'the claim changed after the plan',
+      'the claim is outside the prefix',
+    ])('if %s', async (cause) => {
+      const cluster = new MemoryCluster();
+      const write = (key: string, uid = key): number => {
+        if (isEncrypted) return cluster.put(key, utf8Encode(`k8s:enc:aesgcm:v1:k:${cluster.revision}`));
+        const spec =
+          key === claim ? [field(3, 'disk')] : [message(4, field(2, 'x'), field(3, 'data')), field(5, 'Delete')];
+        return put(cluster, key, { uid, rest: message(2, ...spec) });
+      };
+      if (cause.includes('again')) write(volume, 'first');
+      const revision = put(cluster, `${ROOT}namespaces/x`);
+      cluster.delete(volume);
+      write(claim);
+      const plannedAt = write(volume);
+      if (cause.includes('changed')) write(cause.includes('claim') ? claim : volume);
+      const prefix = cause.includes('outside') ? utf8Encode(`${ROOT}persistentvolumes/`) : root;
+      const scope = { root, prefix, namespaces: [] };
+      const { groups } = await planOn(cluster, { scope, revision, plannedAt, revertModified: true, removeNewer: true });
+      expect(groups.flat().map(({ key }) => text(key))).toEqual([]);
+    });
+  },
+);
+
+test.each([
+  ['Delete', 'second', false],
+  ['Delete', 'first', true],
+  ['Retain', 'second', true],
+])('a rewind reverts a volume to the policy %s if its claim is now the %s: %s', async (policy, uid, isReverted) => {
+  const cluster = new MemoryCluster();
+  const [claim, volume] = [`${ROOT}persistentvolumeclaims/x/data`, `${ROOT}persistentvolumes/disk`];
+  const bind = (claimUid: string, reclaim: string): number => {
+    put(cluster, claim, { uid: claimUid, rest: message(2, field(3, 'disk')) });
+    const claimRef = message(4, field(2, 'x'), field(3, 'data'), field(4, claimUid));
+    return put(cluster, volume, { rest: message(2, claimRef, field(5, reclaim)) });
+  };
+  const revision = bind('first', policy);
+  if (uid === 'second') cluster.delete(claim);
+  bind(uid, 'Retain');
+  const { groups, problems } = await rewind(cluster, revision);
+  expect(groups.flat().some(({ key }) => text(key) === volume)).toBe(isReverted);
+  expect(problems.some(({ key }) => text(key) === volume)).toBe(!isReverted);
 });
