@@ -92,8 +92,9 @@ export class AuthApi {
   /** A member that has left Raft serves only its snapshot, so it sends all other users to its peers. */
   async #authenticateLocally(caller: Caller, name: string, password: string): Promise<AuthenticateResponseInit> {
     const { authenticator, randomToken } = this.#deps;
-    if (authenticator.enabled && !authenticator.maySaveSnapshots(name)) throw walDeleted();
+    // The password comes first, so that a client without it does not learn the user's roles.
     await this.#checkPassword(caller, name, password);
+    if (!authenticator.maySaveSnapshots(name)) throw walDeleted();
     return { token: authenticator.localTokenFor(name, randomToken()) };
   }
 

@@ -100,7 +100,9 @@ test('without a quorum, the root password suffices for a snapshot, and doctor as
   await deleteUnder(first, '.');
 
   await expect(first.client.snapshot().drain()).rejects.toThrow('user name is empty');
-  await expect(auth.login('root', 'other')).rejects.toThrow('authentication failed');
+  // A wrong password does not reveal which users may save a snapshot.
+  for (const name of ['root', 'app', 'unknown'])
+    await expect(auth.login(name, 'other')).rejects.toThrow('authentication failed');
   await expect(auth.login('app', 'secret')).rejects.toThrow(REFUSAL);
   await logIn(first.client);
   const restored = await restoreSnapshot(first.client);
