@@ -26,7 +26,7 @@ import type { Server } from '#server/core.ts';
 import type { MaintenanceApi } from '#server/api/maintenance-api.ts';
 import type { KvApi } from '#server/api/kv-api.ts';
 import type { UsageMonitor } from '#server/usage/usage-monitor.ts';
-import type { StatusView } from '../../ui/cluster-view.ts';
+import type { BackupsView, StatusView } from '../../ui/cluster-view.ts';
 import type { UsageQuery, UsageReport } from '#core/ports/usage-report.ts';
 import { BackupOverview, type ListBackup } from '../wiring/backup-overview.ts';
 
@@ -129,8 +129,11 @@ class MemberSource implements ClusterSource {
       members: cluster.members().map((member) => this.#known(member)),
       authEnabled: auth.enabled,
       status: statusView(this.#maintenance.ownStatus(), this.#server.core.quotaUsedBytes(), QUORATE_VERSION),
-      ...(this.#backup !== undefined && { backups: this.#backup.view }),
     };
+  }
+
+  backups(): BackupsView | undefined {
+    return this.#backup?.view;
   }
 
   usage(token: string | undefined, query: UsageQuery): Promise<UsageReport> {

@@ -46,11 +46,12 @@ export class ClusterCollector {
 
   async #collect(token: string | undefined): Promise<Collected> {
     const { members, status, ...own } = this.#source.own();
+    const backups = this.#source.backups();
     const asked = members.map(async (member, index): Promise<MemberView> => {
       if (member.id === own.memberId) return { ...member, status };
       return index < MEMBERS_ASKED_MAX ? this.#ask(member, token) : { ...member, error: 'not asked' };
     });
-    return { ...own, members: await Promise.all(asked) };
+    return { ...own, ...(backups !== undefined && { backups }), members: await Promise.all(asked) };
   }
 
   async #ask(member: KnownMember, token: string | undefined): Promise<MemberView> {

@@ -17,7 +17,6 @@ export interface OwnView {
   readonly members: readonly KnownMember[];
   readonly authEnabled: boolean;
   readonly status: StatusView;
-  readonly backups?: BackupsView;
 }
 
 export type KnownMember = Omit<MemberView, 'status' | 'error'>;
@@ -28,6 +27,8 @@ export interface ClusterSource extends KeySource {
   /** The keys that `token` may read, in key order. undefined if it may read all. */
   readable(token: string | undefined): Promise<readonly KeyInterval[] | undefined>;
   own(): OwnView;
+  /** May start a listing of the backup, so call it only after permit(). undefined if backups are off. */
+  backups(): BackupsView | undefined;
   /** Rejects with an EtcdError if `token` may not read the keys in the query's scope. */
   usage(token: string | undefined, query: UsageQuery): Promise<UsageReport>;
   /** Fetches another member's status. Rejects within `timeoutMs` if the member does not respond. */

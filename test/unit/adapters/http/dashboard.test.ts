@@ -62,6 +62,10 @@ class Source implements ClusterSource {
     return this.view;
   }
 
+  backups(): undefined {
+    return undefined;
+  }
+
   async usage(token: string | undefined, query: UsageQuery): Promise<UsageReport> {
     await this.permit(token);
     this.asked.push(JSON.stringify(query));
