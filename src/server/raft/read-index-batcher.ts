@@ -12,7 +12,8 @@ export interface ReadIndexBatcherDeps {
   readonly requestIds: RequestIds;
   /** Asks Raft for a read index under this context. */
   readonly ask: (context: Uint8Array) => void;
-  readonly whenApplied: (index: number, done: () => void) => void;
+  /** See ApplyLoop.whenApplied. */
+  readonly whenApplied: (index: number, done: () => void) => (() => void) | undefined;
   readonly timeoutMs: number;
 }
 
@@ -29,6 +30,8 @@ interface Round {
   /** One context for each attempt. A response to any of them completes the round. */
   readonly contexts: bigint[];
   requestedMs: number;
+  /** Cancels the wait for the read index to be applied. */
+  cancelWait: (() => void) | undefined;
 }
 
 const RETRY_MS = 500;
@@ -43,7 +46,7 @@ export class ReadIndexBatcher {
   readonly #byContext = new Map<bigint, Round>();
   /** Reads that wait for the next round. */
   #waiting: Reader[] = [];
-  /** Rounds that wait for their read index to be applied, with that index. */
+  /** Rounds that wait for their read index to be applied, with that index. A tick drops those without a reader. */
   readonly #applying = new Map<Round, number>();
   #size = 0;
   /** Counted as in etcd. `slow`: timeouts and stale responses. `failed`: requests lost in a leader change. */
@@ -77,7 +80,7 @@ export class ReadIndexBatcher {
   /** Starts a round for the reads that wait for one. */
   begin(): void {
     if (this.#waiting.length === 0 || this.#rounds.size >= ROUNDS_MAX) return;
-    const round: Round = { readers: this.#waiting, contexts: [], requestedMs: 0 };
+    const round: Round = { readers: this.#waiting, contexts: [], requestedMs: 0, cancelWait: undefined };
     this.#waiting = [];
     this.#rounds.add(round);
     this.#request(round);
@@ -98,7 +101,7 @@ export class ReadIndexBatcher {
     this.#size -= probes.length;
     for (const probe of probes) probe.resolve();
     this.#applying.set(round, index);
-    this.#deps.whenApplied(index, () => {
+    round.cancelWait = this.#deps.whenApplied(index, () => {
       this.#applying.delete(round);
       this.#size -= round.readers.length;
       for (const reader of round.readers) reader.resolve();
@@ -134,7 +137,12 @@ export class ReadIndexBatcher {
       return readers.filter(({ deadlineMs }) => deadlineMs > nowMs);
     };
     this.#waiting = expire(this.#waiting);
-    for (const round of this.#applying.keys()) round.readers = expire(round.readers);
+    for (const round of this.#applying.keys()) {
+      round.readers = expire(round.readers);
+      if (round.readers.length > 0) continue;
+      this.#applying.delete(round);
+      round.cancelWait?.();
+    }
     for (const round of this.#rounds) {
       round.readers = expire(round.readers);
       if (round.readers.length === 0) this.#forget(round);

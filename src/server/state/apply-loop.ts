@@ -193,12 +193,20 @@ export class ApplyLoop {
     this.#large = undefined;
   }
 
-  /** Calls `done` once everything up to `index` is applied; at once if it is. Indexes must come in ascending order. */
-  whenApplied(index: number, done: () => void): void {
-    if (index <= this.#appliedIndex) return done();
+  /** Calls `done` at once if everything up to `index` is applied. Otherwise waits, and returns a function that cancels. */
+  whenApplied(index: number, done: () => void): (() => void) | undefined {
+    if (index <= this.#appliedIndex) {
+      done();
+      return undefined;
+    }
     // A read index of an earlier term may be higher, and may never be reached.
     const at = this.#waiters.findLastIndex((waiter) => waiter.index <= index) + 1;
-    this.#waiters.splice(at, 0, { index, done });
+    const added = { index, done };
+    this.#waiters.splice(at, 0, added);
+    return () => {
+      const position = this.#waiters.indexOf(added);
+      if (position >= 0) this.#waiters.splice(position, 1);
+    };
   }
 
   #running(): EntryHandler {

@@ -44,7 +44,10 @@ describe('ReadIndex requests', () => {
       clock,
       requestIds: new RequestIds(1n, 0),
       ask: (context) => contexts.push(context),
-      whenApplied: (_index, done) => done(),
+      whenApplied: (_index, done) => {
+        done();
+        return undefined;
+      },
       timeoutMs: 7000,
     });
     const read = async (): Promise<string> => {

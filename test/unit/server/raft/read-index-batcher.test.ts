@@ -10,14 +10,16 @@ class Rig {
   /** The contexts of the ReadIndex requests sent, oldest first. */
   readonly requests: Uint8Array[] = [];
   applied = 0;
-  readonly #waiting: { index: number; done: () => void }[] = [];
+  readonly waiters = new Set<{ index: number; done: () => void }>();
   readonly batcher = new ReadIndexBatcher({
     clock: this.clock,
     requestIds: new RequestIds(1n, 1_700_000_000_000),
     ask: (context) => this.requests.push(context),
     whenApplied: (index, done) => {
+      const waiter = { index, done };
       if (index <= this.applied) done();
-      else this.#waiting.push({ index, done });
+      else this.waiters.add(waiter);
+      return () => this.waiters.delete(waiter);
     },
     timeoutMs: TIMEOUT_MS,
   });
@@ -45,7 +47,11 @@ class Rig {
 
   apply(index: number): void {
     this.applied = index;
-    for (const waiter of this.#waiting.filter((other) => other.index <= index)) waiter.done();
+    for (const waiter of this.waiters) {
+      if (waiter.index > index) continue;
+      this.waiters.delete(waiter);
+      waiter.done();
+    }
   }
 
   settle(): Promise<void> {
@@ -181,6 +187,24 @@ describe('batched linearizable reads', () => {
     const requests = rig.requests.length;
     await rig.tick(1000);
     expect(rig.requests.length).toBe(requests);
+  });
+
+  test('keep no round whose reads have all ended, while the read index is not applied', async () => {
+    const rig = new Rig();
+    const reads = [];
+    for (let second = 0; second < 100; second++) {
+      reads.push(rig.read());
+      rig.batcher.begin();
+      rig.respond(rig.requests.length - 1, 5);
+      void rig.batcher.addProbe();
+      rig.batcher.begin();
+      rig.respond(rig.requests.length - 1, 5);
+      await rig.tick(1000);
+    }
+    expect([rig.batcher.size, rig.waiters.size]).toEqual([6, 6]);
+    rig.apply(5);
+    await rig.settle();
+    expect([reads.filter(({ text }) => text === 'ok').length, rig.batcher.size]).toEqual([6, 0]);
   });
 
   test('retry immediately with a new leader, unless they already have a read index', async () => {

@@ -208,6 +208,16 @@ describe('ApplyLoop', () => {
     expect(rig.log.at(-1)).toBe('applied 7');
   });
 
+  test('a cancelled whenApplied() does not call back, and a repeated cancellation affects no other waiter', () => {
+    const rig = new Rig();
+    const notified: string[] = [];
+    const [, cancel] = ['a', 'b', 'c'].map((name) => rig.loop.whenApplied(1, () => notified.push(name)));
+    cancel?.();
+    cancel?.();
+    rig.loop.push([alarm(1, 1n)]);
+    expect(notified).toEqual(['a', 'c']);
+  });
+
   test('applies nothing after stop(), even in the middle of a batch', () => {
     const rig = new Rig();
     rig.clock.costMs = 3;
