@@ -182,7 +182,8 @@ export class VolumeGuard {
 
   /** How many more bytes of pages the database can use before NOSPACE is raised, in its file or by growing. */
   get availableBytes(): number {
-    return this.spareBytes + this.#trimmableBytes - this.#headroomBytes + this.#creditBytes(this.#largestBytes);
+    this.#sample();
+    return this.#isRefused ? -Infinity : this.#growableBytes() + this.#creditBytes(this.#largestBytes);
   }
 
   /**
@@ -195,9 +196,7 @@ export class VolumeGuard {
       this.#unusableBytes === undefined
         ? Math.max(0, this.#deps.reusableBytes() - this.#compactionBytes())
         : this.#creditBytes(this.#largestBytes);
-    return (
-      this.#spareOf(this.#database) - this.#deletionBytes + this.#trimmableBytes - this.#headroomBytes + pagesBytes
-    );
+    return this.#growableBytes() + pagesBytes;
   }
 
   /** How many bytes of live rows one commit of a compaction may copy. undefined if the whole database would fit. */
@@ -283,6 +282,11 @@ export class VolumeGuard {
     const bytes =
       pages?.bytesFor(this.#canAffordGrowth() ? valueBytes : Math.max(valueBytes, pages.sharedBytesMax)) ?? 0;
     return Math.max(0, bytes - this.#compactionBytes());
+  }
+
+  /** How much the file may grow before NOSPACE is raised, if the WAL is trimmed. As of the last sample. */
+  #growableBytes(): number {
+    return this.#spareOf(this.#database) - this.#deletionBytes + this.#trimmableBytes - this.#headroomBytes;
   }
 
   #compactionBytes(): number {
