@@ -35,8 +35,8 @@ function flags(address: string, perMillion: number): string[] {
   ];
 }
 
-async function serve(kind: 'etcd' | 'quorate', address: string, perMillion: number) {
-  const options = { flags: flags(address, perMillion), readyTimeoutMs: 60_000 };
+async function serve(kind: 'etcd' | 'quorate', address: string, perMillion: number, more: string[] = []) {
+  const options = { flags: [...flags(address, perMillion), ...more], readyTimeoutMs: 60_000 };
   const server = await (kind === 'etcd' ? startEtcd : startQuorate)(options);
   const client = new RawClient(server.endpoint);
   started.push(server, { stop: () => client.close() });
@@ -179,6 +179,24 @@ describe.concurrent.each(targetKinds())('tracing on %s', (kind) => {
     const byName = ([, a]: unknown[], [, b]: unknown[]): number => String(a).localeCompare(String(b));
     expect(inner.sort(byName)).toEqual(innerSpans(String(ID)).sort(byName));
   });
+});
+
+test('neither a span nor the log of slow requests decodes a txn that is too large', async () => {
+  const collecting = await collector();
+  const logsAll = ['--warning-unary-request-duration=1ns'];
+  const { client, server } = await serve('quorate', collecting.address, 1_000_000, logsAll);
+  const txn = (key: string, length: number): Promise<unknown> =>
+    client.unary('etcdserverpb.KV', 'Txn', { compare: Array.from({ length }, () => ({ key })) });
+  await expect(txn('refused', 129)).rejects.toThrow('too many operations');
+  await expect(txn('refused', 30_000)).rejects.toThrow('more than 20000 fields');
+  await txn('served', 128);
+
+  // The last txn's span and line follow those of the others.
+  const keys = (): unknown[] => collecting.named('txn').map(({ attributes }) => attributes['compare_first_key']);
+  const lines = (): string[] => server.logTail(1000).match(/"request stats".*KV\/Txn.*$/gm) ?? [];
+  await until('the last txn', async () => keys().includes('served') && lines().some((line) => line.includes('served')));
+  expect(keys()).toEqual(['served']);
+  expect(lines()).toEqual([expect.stringContaining('served')]);
 });
 
 describe('a member serves 6,000 traced requests and stops promptly with a trace collector', () => {
