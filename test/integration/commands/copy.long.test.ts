@@ -215,6 +215,25 @@ test('a rewind to a relative time names the revision, and restores it', async ()
   expect(await contents(source, '/r/')).toEqual(new Map([['kept', ['old', 0n]]]));
 });
 
+test('a rewind that fails names the revision to which it can be taken back', async () => {
+  const auth = new AuthClient(source.client);
+  await auth.addUser('reader', 'secret');
+  await auth.give('reader', 'reader-role', { permType: 'READ', ...under('/failed/') });
+  const put = async (value: string) => (await source.client.put({ key: '/failed/key', value })).header.revision;
+  const [old, latest] = [await put('old'), await put('new')];
+  const reader = [`--endpoints=${source.server.endpoint}`, '--user=reader:secret'];
+  const result = await runQuorate(
+    'undo',
+    ...reader,
+    '--prefix=/failed/',
+    '--rewind',
+    `--to-revision=${old}`,
+    '--apply',
+  );
+  expect(result.exitCode).toBe(1);
+  expect(result.error).toContain(`To take the rewind back, rewind with --to-revision=${latest}.`);
+});
+
 describeTargets('copy', (target) => {
   test('refuses to move to a lower revision, and clones there', async () => {
     const args = ['--prefix=/t/a/', `--dest-endpoints=${target().server.endpoint}`];
