@@ -5,6 +5,8 @@ export interface LocalRecord {
   readonly began: Beginning;
   /** Set by a restore from a backup: the revision up to which the data replaces each history, by its newest generation and by the one that was read. */
   readonly replaces?: Readonly<Record<string, number>> | undefined;
+  /** Set by a forced start: the IDs of the data's earlier histories. The data then replaces no unrelated history. */
+  readonly formerIds?: readonly string[] | undefined;
   /** Set once the history is in a backup, together with `index`. */
   readonly id?: string | undefined;
   /** An index that the history has reached. */
@@ -23,12 +25,13 @@ export function locationOf(text: string): string {
 
 /** Malformed fields are dropped. The member then finds its history by its log alone, and replaces none. */
 export function parseLocalRecord(value: unknown): LocalRecord {
-  const { began, replaces, id, index, location } = Object(value) as Record<string, unknown>;
+  const { began, replaces, formerIds, id, index, location } = Object(value) as Record<string, unknown>;
   const isKnown = typeof id === 'string' && /^[0-9a-f]{16}$/.test(id) && typeof index === 'number';
   const revisions = Object.entries(Object(replaces) as object).filter(([, revision]) => typeof revision === 'number');
   return {
     began: BEGINNINGS.find((each) => each === began) ?? 'existing',
     ...(replaces !== undefined && { replaces: Object.fromEntries(revisions) as Record<string, number> }),
+    ...(formerIds !== undefined && { formerIds: [formerIds].flat().filter((each) => typeof each === 'string') }),
     ...(isKnown && { id, index }),
     ...(typeof location === 'string' && { location }),
   };

@@ -10,7 +10,7 @@ import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { Archive } from './archive.ts';
 import { historyIdsOf, isStray, type Generation } from './catalog.ts';
-import { contenders, readHistories, type History } from './histories.ts';
+import { contenders, dismissalAdvice, holdsData, readHistories, type History } from './histories.ts';
 import { BEGIN_ANEW, closureText, historyRecordText, type HistoryRecord } from './history-records.ts';
 import { inferRecords } from './inferred-records.ts';
 import { hasClusterTag, type Superseded } from './lineage.ts';
@@ -158,7 +158,10 @@ export class OwnHistory {
     const { archive, member, stopping } = this.#deps;
     const record = own?.history ?? this.#recordOfNew(generations);
     if (own === undefined) {
-      for (const { newest, end } of this.#replaced(generations))
+      const { formerIds } = this.#record;
+      const replaced = this.#replaced(generations);
+      const closed = formerIds === undefined ? replaced : await this.#onlyRelated(replaced, formerIds, generations);
+      for (const { newest, end } of closed)
         await archive.write(closureText(newest.text, { index: end.index, by: record.id }), [], stopping);
     }
     const name = historyRecordText(generation, record);
@@ -253,6 +256,46 @@ export class OwnHistory {
     const origin = began === 'chosen' ? undefined : lineage.origin;
     const hasOutgrown = origin?.clusterTag === clusterTagOf(newest.name) && end.revision > origin.lastRevision;
     return !hasOutgrown && end.index <= (lineage.superseded()[newest.text] ?? -1);
+  }
+
+  /**
+   * A forced member may belong to a cluster that was bootstrapped by accident. It therefore closes only the histories
+   * that its data comes from, and those that have replaced them.
+   */
+  async #onlyRelated(
+    candidates: readonly History[],
+    formerIds: readonly string[],
+    generations: readonly Generation[],
+  ): Promise<History[]> {
+    const { lineage, logger } = this.#deps;
+    const histories = readHistories(generations);
+    const related = new Set<History>();
+    for (const history of histories) {
+      if (history.ids.some((id) => formerIds.includes(id)) || (await this.#sharesLog(history))) related.add(history);
+    }
+    // The loop also visits what it adds.
+    for (const history of related) {
+      if (history.state !== 'replaced' || !holdsData(history)) continue;
+      for (const later of histories) if (later.ids.some((id) => history.successorIds.includes(id))) related.add(later);
+    }
+    const relatedIds = new Set([...related].map(({ id }) => id));
+    return candidates.filter((history) => {
+      if (relatedIds.has(history.id) || !holdsData(history) || this.#isOwnStray(history, generations)) return true;
+      if (history.state !== 'open') return false;
+      logger.warn('leaving a history of the backup open, because it may belong to another cluster', {
+        generation: history.newest.text,
+        hint: dismissalAdvice(lineage.url),
+      });
+      return false;
+    });
+  }
+
+  /** A survivor may lack the history's end, so its snapshots count too. */
+  async #sharesLog({ end, generations }: History): Promise<boolean> {
+    for (const point of [end, ...generations.flatMap(({ snapshots }) => snapshots.map((each) => each.end))]) {
+      if ((await standingOf(this.#deps, point)) === 'contained') return true;
+    }
+    return false;
   }
 
   /** Whether it is only what this cluster wrote before it noticed that the destination was emptied. */

@@ -5,6 +5,7 @@
  * Invariant: the member regains its vote only after the WAL has removed all other members. Otherwise a crash, followed
  * by a start without the flag, would let it vote in its old cluster without the log that it has lost.
  */
+import type { LocalRecord } from '#adapters/backup/local-record.ts';
 import { ifReadable } from '#core/base/read-failure.ts';
 import type { Entry } from '#core/gen/raftpb.ts';
 import type { Cluster } from '#core/membership/cluster.ts';
@@ -85,8 +86,14 @@ export function noteForced(
   const record = ifReadable(() => directory.read('backupHistory'));
   const isStranger = hasNeverHeldKey(revision, unapplied) || (record?.began === 'empty' && record.id === undefined);
   // Before the marker, so that a crash in between repeats both.
-  if (!isStranger) directory.chooseOverBackup();
+  if (!isStranger) directory.chooseOverBackup(formerIdsOf(record));
   directory.write('forced', true);
+}
+
+/** undefined if a restore or an earlier choice has yet to replace the open history, which may be unrelated. */
+function formerIdsOf(record: LocalRecord | undefined): readonly string[] | undefined {
+  if (record?.id !== undefined) return [...(record.formerIds ?? []), record.id];
+  return record?.began === 'restored' || record?.began === 'chosen' ? record.formerIds : [];
 }
 
 /**

@@ -15,18 +15,22 @@ export function localLineage(
   staleCheck: Pick<StaleDataCheck, 'beforeWriting'> | undefined,
 ): LocalLineage {
   const directory = new DataDirectory(new NodeFileSystem(), paths);
-  const read = <Name extends 'origin' | 'backupHistory'>(name: Name): MarkerValues[Name] | undefined => {
+  const read = <Name extends 'origin' | 'backupHistory'>(
+    name: Name,
+    ifUnreadable?: MarkerValues[Name],
+  ): MarkerValues[Name] | undefined => {
     try {
       return directory.read(name);
     } catch {
       // The start has reported an unreadable marker.
-      return undefined;
+      return ifUnreadable;
     }
   };
   return {
     url: redactUrl(to),
     origin: read('origin'),
-    load: () => read('backupHistory'),
+    // The marker may have limited what `superseded` replaces.
+    load: () => read('backupHistory', { began: 'existing', formerIds: [] }),
     save: (record) => directory.write('backupHistory', record),
     retiredKeyIds: () =>
       earlierKeyFiles.filter((file) => file !== NO_KEY).map((file) => keyId(parseBackupKey(file, readGivenFile(file)))),

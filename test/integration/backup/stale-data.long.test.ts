@@ -129,6 +129,38 @@ test.each([
   await expect.poll(histories).toEqual(['open', 'open']);
 });
 
+test.each([
+  ['has not recorded how it began', false],
+  ['was backed up only before its first key', true],
+])('--force-new-cluster leaves a history open if another cluster %s', async (_, isBackedUp) => {
+  const member = await SoleMember.start(cleanups);
+  const histories = async () => (await member.destination.lines()).map(({ history }) => history);
+  const flags = ['--restore-from=', '--initial-cluster-token=other'];
+  await member.putAndStop('real');
+  await member.loseVolume();
+  if (isBackedUp) {
+    await member.server.restart(flags);
+    await expect.poll(histories).toHaveLength(2);
+    await member.stop();
+  }
+  await member.server.restart([...flags, ...NO_BACKUP]);
+  await member.putAndStop('other');
+  await member.server.restart([...flags, '--force-new-cluster']);
+  await expect.poll(histories).toHaveLength(isBackedUp ? 3 : 2);
+  expect(await histories()).toEqual(isBackedUp ? ['open', 'replaced', 'open'] : ['open', 'open']);
+  expect(member.server.logTail()).toContain('leaving a history of the backup open');
+});
+
+test('--force-new-cluster replaces its own history on a volume that is behind it and has no marker', async () => {
+  const member = await SoleMember.start(cleanups);
+  const rollBack = await writeOldThenNew(member, false);
+  await rollBack();
+  await rm(join(member.dataDir, 'member/backup-history'));
+  await member.server.restart(['--force-new-cluster']);
+  await member.putAndStop('forced');
+  expect((await member.destination.lines()).map(({ history }) => history)).toEqual(['replaced', 'current']);
+});
+
 test('a member on a rolled-back volume starts during a bucket outage, exits when the bucket returns, and leaves the backup intact', async () => {
   const { proxy, destination } = await startBucket(cleanups);
   const member = await SoleMember.start(cleanups, { destination });
@@ -168,6 +200,7 @@ test('--force-new-cluster lets a volume older than the backup start, but the sam
   await member.server.restart(['--force-new-cluster']);
   expect(await member.value()).toBe('old');
   await member.putAndStop('forced');
+  expect((await member.destination.lines()).map(({ history }) => history)).toEqual(['replaced', 'replaced', 'current']);
   const rollBackToForced = await member.copyVolume('forced');
   await member.server.restart();
   await member.putAndStop('newer');

@@ -191,8 +191,8 @@ export class DataDirectory {
   }
 
   /** Records an operator's choice of this data over whatever the backup holds. It begins a new history there. */
-  chooseOverBackup(): void {
-    this.write('backupHistory', { began: 'chosen' });
+  chooseOverBackup(formerIds?: readonly string[]): void {
+    this.write('backupHistory', { began: 'chosen', formerIds });
     this.write('superseded', ALL);
   }
 

@@ -229,6 +229,21 @@ test("a forced member leaves its former cluster's generation alone", async () =>
   expect([states(rig), rig.generations.length]).toEqual([['replaced', 'open'], 2]);
 });
 
+test.each([
+  [true, 'replaced'],
+  [false, 'open'],
+])('a forced member with a purged log, which has recorded the history (%s), leaves it %s', async (isKnown, state) => {
+  const rig = newRig();
+  const { record } = await run(rig);
+  const formerIds = [isKnown ? record!.id! : 'f'.repeat(16)];
+  const member = rig.start(MACHINE, { record: { began: 'chosen', formerIds }, superseded: supersede(rig.generations) });
+  rig.history.commit();
+  member.releasedIndex = rig.history.last;
+  member.lead();
+  await rig.write(2 * SECOND_MS);
+  expect(states(rig)).toEqual([state, 'open']);
+});
+
 describe('a leader whose log does not reach the backup', () => {
   async function leadAfterGap(rig: ClockRig, member: TestMember): Promise<void> {
     for (let count = 0; count < 5; count++) rig.history.commit();
