@@ -67,8 +67,9 @@ class Follower {
   acknowledgedIndex = 0;
   /** From the leader's sync of an entry to this follower's acknowledgement. */
   readonly acknowledgement = new Stopwatch();
+  /** The round trip, with the time in both members' queues. */
+  averageEchoMs = 0;
   #echoes = 0;
-  #averageEchoMs = 0;
   #periodEndMs = 0;
   #shortestMs = Infinity;
   #shortestBeforeMs = Infinity;
@@ -87,14 +88,14 @@ class Follower {
       this.#periodEndMs = nowMs + PERIOD_MS;
     }
     this.#shortestMs = Math.min(this.#shortestMs, nowMs - sentMs);
-    this.#averageEchoMs += (nowMs - sentMs - this.#averageEchoMs) * EWMA_WEIGHT;
+    this.averageEchoMs += (nowMs - sentMs - this.averageEchoMs) * EWMA_WEIGHT;
     this.#echoes++;
   }
 
   /** Whether a read would usually lose at most half of what a write saves, and no acknowledgement is overdue. */
   keepsUp(savedMs: number, nowMs: number): boolean {
-    const isOverdue = this.acknowledgement.elapsedMs(nowMs) - this.#averageEchoMs > savedMs;
-    return !isOverdue && this.acknowledgement.averageMs - this.#averageEchoMs <= savedMs / 2;
+    const isOverdue = this.acknowledgement.elapsedMs(nowMs) - this.averageEchoMs > savedMs;
+    return !isOverdue && this.acknowledgement.averageMs - this.averageEchoMs <= savedMs / 2;
   }
 }
 
@@ -197,7 +198,9 @@ export class Announcer {
     const followers = others.map((id) => this.#follower(id));
     // Without announcements, the nearest voter decides when the leader commits.
     const savedMs = Math.min(...followers.map(({ roundTripMs }) => roundTripMs));
-    if (savedMs < ROUND_TRIP_MS_MIN || savedMs < GAIN_MIN * (2 * savedMs + this.#ownSync.averageMs)) return false;
+    // Saturated members spend most of a write in their queues, and need the CPU time that announcements cost.
+    const writeMs = 2 * Math.min(...followers.map(({ averageEchoMs }) => averageEchoMs)) + this.#ownSync.averageMs;
+    if (savedMs < ROUND_TRIP_MS_MIN || savedMs < GAIN_MIN * writeMs) return false;
     return followers.every((follower) => follower.keepsUp(savedMs, nowMs));
   }
 

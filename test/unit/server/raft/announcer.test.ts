@@ -82,6 +82,13 @@ describe('the decision to announce', () => {
     expect(new Leader().beat(0.2).beat(20).announcer.isActive).toBe(false);
   });
 
+  test('ends while queues take most of a write, and returns when they have drained', () => {
+    const leader = new Leader().beat(2).write(2, 2);
+    expect(leader.beat(4).announcer.isActive).toBe(true);
+    expect(leader.beat(20).announcer.isActive).toBe(false);
+    expect(leader.beat(2).announcer.isActive).toBe(true);
+  });
+
   test('follows a round trip that has grown', () => {
     const leader = new Leader().beat(0.2);
     for (let period = 0; period < 2; period++) leader.beat(20).clock.advance(600_000);
