@@ -5,8 +5,9 @@ import { compareStates } from './compare.ts';
 import { controllersOf } from './controllers.ts';
 import { deletionPairs } from './deleted-keys.ts';
 import { statePairs } from './earlier-state.ts';
+import { ifPermitted } from './history.ts';
 import { hasAllocations, lostVolumes, reusedAddresses, written } from './losses.ts';
-import { removalAdvice } from './newer-objects.ts';
+import { orphanedClaims, removalAdvice } from './newer-objects.ts';
 import { isOpaque, isStorage } from './objects.ts';
 import { orderSteps } from './order.ts';
 import { checkPrerequisites } from './prerequisites.ts';
@@ -52,6 +53,9 @@ export async function planUndo(request: UndoRequest): Promise<Plan> {
   const steps = differences.filter((step) => !reused.has(step));
   const writes = steps.filter(({ action }) => action !== 'remove');
   await checkPrerequisites(request, writes, findings);
+  const orphaned = await ifPermitted(orphanedClaims(request, steps));
+  if (orphaned === undefined) findings.warnings.push('the owners of the claims cannot be checked: permission denied');
+  else findings.blockers.push(...orphaned);
   const unproven = new Set(findings.unproven.map(toBinaryString));
   return {
     ...findings,
