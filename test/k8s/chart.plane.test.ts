@@ -179,11 +179,13 @@ describe.skipIf(
   test.skipIf(lacks(releaseCommit('0.4.0')))('an upgrade from 0.4.0 keeps the volume size and the quota', async () => {
     using dir = mkdtempDisposableSync(join(tmpdir(), 'released-chart-'));
     await helm('install', 'earlier', await releasedChart('0.4.0', dir.path));
+    // The changelog's step for pods without the label quorate/store.
+    const loose = '--set=strictSelectors=false';
     for (const flag of ['--reuse-values', '--reset-values']) {
-      await helm('upgrade', 'earlier', CHART, flag);
+      await helm('upgrade', 'earlier', CHART, flag, loose);
       expect(await storageOf('earlier')).toEqual(['20Gi', '8589934592']);
     }
-    const manifests = await helm('template', 'earlier', CHART, '--kube-version=1.34.0');
+    const manifests = await helm('template', 'earlier', CHART, '--kube-version=1.34.0', loose);
     await run(kubectlPath, ['apply', '--server-side', '--field-manager=helm', '-f', '-'], manifests);
     expect(await storageOf('earlier')).toEqual(['20Gi', '8589934592']);
   });
