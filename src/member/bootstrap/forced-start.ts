@@ -15,7 +15,7 @@ import { membersIn } from '#server/raft/members-in-log.ts';
 import { forceNewCluster, membersAfter } from '#server/raft/forced-cluster.ts';
 import { rehearse } from '#server/raft/rehearsal.ts';
 import { hasNeverHeldKey } from './empty-store.ts';
-import { appendSynced, type LogDeps, type OpenedLog } from './open-log.ts';
+import { appendSynced, isNewlyRestored, type LogDeps, type OpenedLog } from './open-log.ts';
 import { askPeers } from './waits.ts';
 
 /** Requests to a member before it is considered gone. */
@@ -86,12 +86,14 @@ export function noteForced(
   const record = ifReadable(() => directory.read('backupHistory'));
   const isStranger = hasNeverHeldKey(revision, unapplied) || (record?.began === 'empty' && record.id === undefined);
   // Before the marker, so that a crash in between repeats both.
-  if (!isStranger) directory.chooseOverBackup(formerIdsOf(record));
+  if (!isStranger) directory.chooseOverBackup(formerIdsOf(record, log));
   directory.write('forced', true);
 }
 
 /** undefined if a restore or an earlier choice has yet to replace the open history, which may be unrelated. */
-function formerIdsOf(record: LocalRecord | undefined): readonly string[] | undefined {
+function formerIdsOf(record: LocalRecord | undefined, log: OpenedLog): readonly string[] | undefined {
+  // A restore from a snapshot file leaves no marker.
+  if (record === undefined && isNewlyRestored(log)) return undefined;
   if (record?.id !== undefined) return [...(record.formerIds ?? []), record.id];
   return record?.began === 'restored' || record?.began === 'chosen' ? record.formerIds : [];
 }

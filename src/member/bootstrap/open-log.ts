@@ -13,7 +13,7 @@ import type { Member } from '#core/membership/member.ts';
 import { sha1 } from '#adapters/platform/sha1.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { LogPosition } from '#core/raft/types.ts';
-import { bootstrap, type Bootstrap } from '#server/raft/bootstrap.ts';
+import { BOOTSTRAP_TERM, bootstrap, type Bootstrap } from '#server/raft/bootstrap.ts';
 import type { DurableLog } from '#server/raft/durable-log.ts';
 import { DataLossCheck } from '#server/peers/data-loss-check.ts';
 import type { PeerCalls, PeerNetwork } from '#server/peers/peer-transport.ts';
@@ -57,6 +57,11 @@ export interface LogDeps {
   readonly network: PeerNetwork;
   readonly findInitialCluster: () => Promise<InitialCluster>;
   readonly signal: AbortSignal;
+}
+
+/** Whether the data was restored, and no election has followed. */
+export function isNewlyRestored({ isRestored, hardState }: Pick<OpenedLog, 'isRestored' | 'hardState'>): boolean {
+  return isRestored && hardState.term <= BOOTSTRAP_TERM;
 }
 
 /** Rejects with a one-line Error if the existing log cannot be used. */

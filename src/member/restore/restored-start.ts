@@ -1,9 +1,9 @@
 /** Completes a restore at the first start on its data, whichever tool made it. */
 import { removeRestoreWork } from './restore-work.ts';
-import { BOOTSTRAP_TERM } from '#server/raft/bootstrap.ts';
 import { removeOriginal } from '../migrate/etcd-aside.ts';
 import { ALL } from '../bootstrap/directory/markers.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
+import { isNewlyRestored } from '../bootstrap/open-log.ts';
 
 /**
  * Call on every start, with the directory locked and before the member campaigns. An operator's restore is recognised by its WAL, because
@@ -11,7 +11,7 @@ import type { MemberState } from '../bootstrap/member-state.ts';
  */
 export async function completeRestore({ directory, isRestored, hardState }: MemberState): Promise<void> {
   removeRestoreWork(directory.dataDir);
-  if (!isRestored || hardState.term > BOOTSTRAP_TERM) return;
+  if (!isNewlyRestored({ isRestored, hardState })) return;
   if (directory.read('backupHistory') === undefined) directory.write('backupHistory', { began: 'restored' });
   const automatic = directory.read('automaticRestore');
   if (automatic === undefined) directory.write('superseded', ALL);

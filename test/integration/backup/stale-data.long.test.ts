@@ -161,6 +161,20 @@ test('--force-new-cluster replaces its own history on a volume that is behind it
   expect((await member.destination.lines()).map(({ history }) => history)).toEqual(['replaced', 'current']);
 });
 
+test('a restored snapshot replaces the open history if its first start has --force-new-cluster', async () => {
+  const member = await SoleMember.start(cleanups);
+  const file = join(member.destination.dir, 'snapshot.db');
+  await member.put('old');
+  await quorateOutput('snapshot', 'save', file, `--endpoints=${member.server.endpoint}`);
+  await member.putAndStop('new');
+  await member.loseVolume();
+  await quorateOutput('snapshot', 'restore', file, ...member.restoreFlags);
+  await member.server.restart(['--force-new-cluster']);
+  expect(await member.value()).toBe('old');
+  await member.putAndStop('forced');
+  expect((await member.destination.lines()).map(({ history }) => history)).toEqual(['replaced', 'current']);
+});
+
 test('a member on a rolled-back volume starts during a bucket outage, exits when the bucket returns, and leaves the backup intact', async () => {
   const { proxy, destination } = await startBucket(cleanups);
   const member = await SoleMember.start(cleanups, { destination });
