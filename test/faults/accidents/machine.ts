@@ -11,6 +11,7 @@ import { RawClient } from '../../support/raw-client.ts';
 import { runCommand } from '../../support/run-command.ts';
 import type { Command } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
+import { runPrinted } from './advice.ts';
 import { outcomeOf, type Outcome } from './backup.ts';
 import { ensure } from './ledger.ts';
 
@@ -79,6 +80,10 @@ export class Machine {
   async mustRun(...words: readonly string[]): Promise<void> {
     const { isOk, text } = await this.run(...words);
     ensure(isOk, `quorate ${words.join(' ')} fails on ${this.name}: ${text}`);
+  }
+
+  obey(printed: string): Promise<void> {
+    return runPrinted(this.#command, printed);
   }
 
   start(): void {

@@ -7,8 +7,10 @@ import { pick } from '../../support/pick.ts';
 import type { Command } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 import type { Round } from '../campaign.ts';
+import { BEGIN_ANEW } from './advice.ts';
 import type { Backup } from './backup.ts';
 import { Clients } from './clients.ts';
+import { EMPTY } from './destination.ts';
 import { ensure, ensureHas, keysIn } from './ledger.ts';
 import { Machine } from './machine.ts';
 
@@ -96,13 +98,25 @@ async function loseQuorum(scene: Scene): Promise<string> {
   if (givesUpBackup) ledger.choose(served);
   ledger.isUnordered = givesUpBackup && isBehind;
   clients.reset(served);
+  // `recover` has warned of that. The volume then returns without the new cluster's history.
+  const usesStandIn = givesUpBackup && outage === EMPTY;
+  const hasSnapshot = async (): Promise<boolean> =>
+    (await destination.objectsOfStandIn()).some((name) => name.includes('/snapshot-'));
+  if (usesStandIn) await until('the new cluster begins its backup on the stand-in', hasSnapshot);
   destination.end();
 
   await reviveOthers(scene);
   await clients.write(2);
+  if (usesStandIn) await beginAnew(survivor);
   await untilBackedUp(scene);
   await backup.judgeReaders();
   return `the survivor is ${isBehind ? 'behind' : 'current'}, and the destination ${outage ?? 'in place'}`;
+}
+
+async function beginAnew(machine: Machine): Promise<void> {
+  const advice = (): string | undefined => machine.log.match(BEGIN_ANEW)?.[0];
+  await until('the member reports its lost history', () => advice() !== undefined, 60_000);
+  await machine.obey(advice() ?? '');
 }
 
 /** The members that `recover` gave up must stop, acknowledge no write, and keep their data. */
