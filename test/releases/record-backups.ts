@@ -12,8 +12,9 @@ import { pathToFileURL } from 'node:url';
 import type { BackupLine } from '#tools/cli/data/list-backups.ts';
 import { digestOf } from '../support/everything-digest.ts';
 import { freePort } from '../support/free-port.ts';
+import { withBundle } from '../support/quorate-process.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { ALL_RELEASES, releasedQuorate } from '../support/released-quorate.ts';
+import { RECORDED_RELEASES, releasedOrPresent } from '../support/released-quorate.ts';
 import { readEverything, writeRichData } from '../support/rich-data.ts';
 import { commandOutput } from '../support/run-command.ts';
 import { type Command, ServerProcess } from '../support/server-process.ts';
@@ -152,10 +153,13 @@ async function record(command: Command, archive: string, life: Life): Promise<Ke
   }
 }
 
-const release = ALL_RELEASES.find((each) => each === process.argv[2]);
-if (release === undefined) throw new Error('pass a version that test/support/released-quorate.ts lists');
-const command = await releasedQuorate(release);
-const kept = keptBackups(release);
-// A recorded backup is never replaced.
-for (const [name, life] of Object.entries(LIVES)) kept[name] ??= await record(command, archiveOf(release, name), life);
-writeFileSync(descriptionOf(release), `${JSON.stringify(kept, undefined, 2)}\n`);
+await withBundle(async () => {
+  const release = RECORDED_RELEASES.find((each) => each === process.argv[2]);
+  if (release === undefined) throw new Error(`pass one of these versions: ${RECORDED_RELEASES.join(', ')}`);
+  const command = await releasedOrPresent(release);
+  const kept = keptBackups(release);
+  // A recorded backup is never replaced.
+  for (const [name, life] of Object.entries(LIVES))
+    kept[name] ??= await record(command, archiveOf(release, name), life);
+  writeFileSync(descriptionOf(release), `${JSON.stringify(kept, undefined, 2)}\n`);
+});

@@ -9,9 +9,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { digestOf } from '../support/everything-digest.ts';
-import { quorateCommand, startQuorate, withBundle } from '../support/quorate-process.ts';
+import { startQuorate, withBundle } from '../support/quorate-process.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { ALL_RELEASES, releasedQuorate } from '../support/released-quorate.ts';
+import { releasedOrPresent } from '../support/released-quorate.ts';
 import { loginAsRoot, readEverything, writeRichData } from '../support/rich-data.ts';
 import type { Command } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
@@ -36,8 +36,7 @@ async function writeDirectory(dataDir: string, command: Command): Promise<object
 await withBundle(async () => {
   const [name] = process.argv.slice(2);
   if (name === undefined) throw new Error('pass the name of the fixture, such as 0.7.0 or format-2');
-  const release = ALL_RELEASES.find((each) => each === name);
-  const command = release === undefined ? quorateCommand() : await releasedQuorate(release);
+  const command = await releasedOrPresent(name);
   const dir = mkdtempSync(join(tmpdir(), 'record-directory-'));
   try {
     const plain = await writeDirectory(join(dir, 'plain'), command);

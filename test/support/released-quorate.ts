@@ -5,9 +5,11 @@ import { mkdir, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { QUORATE_VERSION } from '#adapters/config/version.ts';
 import { OLDEST_PEER_RELEASE } from '#core/membership/versions.ts';
 import nodeOptions from '../../scripts/node-options.json' with { type: 'json' };
 import { ability, type Need } from './needs.ts';
+import { quorateCommand } from './quorate-process.ts';
 import type { Command } from './server-process.ts';
 
 const REPO = join(import.meta.dirname, '../..');
@@ -26,6 +28,8 @@ const COMMITS = {
 
 export type Release = keyof typeof COMMITS;
 export const ALL_RELEASES = Object.keys(COMMITS) as readonly Release[];
+/** test/releases has the data of each. This version records its own before it has a commit to name. */
+export const RECORDED_RELEASES: readonly string[] = [...new Set([...ALL_RELEASES, QUORATE_VERSION])];
 /** Tests build only these. Of the others, they open recorded data (test/releases). */
 export const PEER_RELEASES: readonly Release[] = ALL_RELEASES.slice(ALL_RELEASES.indexOf(OLDEST_PEER_RELEASE));
 export const PREVIOUS: Release = '0.7.0';
@@ -52,6 +56,12 @@ async function extract(release: Release, dir: string, path: string): Promise<voi
 export async function releasedQuorate(release: Release): Promise<Command> {
   const tree = await releasedTree(release);
   return { kind: 'quorate', file: join(tree, NODE), args: [...nodeOptions, join(tree, 'dist/quorate.mjs')] };
+}
+
+/** The release with this name, or else the present code. Call it within withBundle(). */
+export async function releasedOrPresent(name: string): Promise<Command> {
+  const release = ALL_RELEASES.find((each) => each === name);
+  return release === undefined ? quorateCommand() : releasedQuorate(release);
 }
 
 /** Builds it outside the repository, once, with the Node and the LMDB that its users have. */

@@ -8,7 +8,7 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { digestOf } from '../../support/everything-digest.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { ALL_RELEASES, PREVIOUS } from '../../support/released-quorate.ts';
+import { RECORDED_RELEASES, PREVIOUS } from '../../support/released-quorate.ts';
 import { readEverything } from '../../support/rich-data.ts';
 import { IS_FULL_LENGTH } from '../../support/test-length.ts';
 import { BackupDestination, hashOfDirectory } from './backup-destination.ts';
@@ -16,7 +16,7 @@ import { BackupDestination, hashOfDirectory } from './backup-destination.ts';
 vi.setConfig({ testTimeout: 120_000 });
 
 /** 0.1.0 wrote no backups. */
-const releases = ALL_RELEASES.slice(1);
+const releases = RECORDED_RELEASES.slice(1);
 
 withBundleForFile();
 

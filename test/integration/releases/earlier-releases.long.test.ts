@@ -13,7 +13,7 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { digestOf } from '../../support/everything-digest.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { ALL_RELEASES } from '../../support/released-quorate.ts';
+import { RECORDED_RELEASES } from '../../support/released-quorate.ts';
 import { readEverything } from '../../support/rich-data.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 
@@ -52,7 +52,7 @@ async function found(dataDir: string): Promise<object> {
 }
 
 test('a data directory of each release and storage format is recorded', () =>
-  expect(releases).toEqual(expect.arrayContaining([...ALL_RELEASES, 'format-2'])));
+  expect(releases).toEqual(expect.arrayContaining([...RECORDED_RELEASES, 'format-2'])));
 
 describe.each(releases)('data written by release %s', (release) => {
   const expected = JSON.parse(readFileSync(join(RELEASES, `${release}.json`), 'utf8')) as Record<string, object>;
