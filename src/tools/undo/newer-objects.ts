@@ -1,6 +1,5 @@
 /** What the removal of newer Kubernetes objects, and the revert of a volume, must take into account. */
-import { startsWithBytes, toBinaryString } from '#core/base/bytes.ts';
-import { keyText } from '#core/base/key-text.ts';
+import { startsWithBytes } from '#core/base/bytes.ts';
 import type { KeyValue } from '#core/gen/mvccpb.ts';
 import { readObject } from '#core/kubernetes/fields.ts';
 import { parseKey } from '#core/kubernetes/key.ts';
@@ -98,28 +97,6 @@ async function isKept(request: UndoRequest, live: KeyValue): Promise<boolean> {
   const earlier = await keyAt(history, live.key, revision);
   if (earlier === undefined) return false;
   return !revertModified || !isSameObject(scope, earlier, live) || hasReplacedClaim(request, earlier);
-}
-
-/** Blockers for the claims that stay while the plan removes all their owners. The owners of an encrypted claim are unknown. */
-export async function orphanedClaims({ cluster, scope }: UndoRequest, steps: readonly Step[]): Promise<string[]> {
-  const removed = new Map(
-    steps.flatMap(({ action, key, object }) =>
-      action === 'remove' && object?.metadata !== undefined ? [[object.metadata.uid, key] as const] : [],
-    ),
-  );
-  if (removed.size === 0) return [];
-  const planned = new Set(steps.map(({ key }) => toBinaryString(key)));
-  const blockers: string[] = [];
-  for await (const { key, value } of scan(cluster, withPrefix(registryKey(scope, CLAIMS)), NOW)) {
-    const owners = metadataOf(value)?.owners.map(({ uid }) => removed.get(uid)) ?? [];
-    const [owner] = owners;
-    if (owner === undefined || owners.includes(undefined) || planned.has(toBinaryString(key))) continue;
-    blockers.push(
-      `${keyText(key)} stays, but the plan removes its owner ${keyText(owner)}, so Kubernetes would delete the claim: ` +
-        'delete it with kubectl, or name the owner in --exclude',
-    );
-  }
-  return blockers;
 }
 
 export function removalAdvice(steps: readonly Step[]): string[] {

@@ -5,11 +5,11 @@ import { compareStates } from './compare.ts';
 import { controllersOf } from './controllers.ts';
 import { deletionPairs } from './deleted-keys.ts';
 import { statePairs } from './earlier-state.ts';
-import { ifPermitted } from './history.ts';
 import { hasAllocations, lostVolumes, reusedAddresses, written } from './losses.ts';
-import { orphanedClaims, removalAdvice } from './newer-objects.ts';
+import { removalAdvice } from './newer-objects.ts';
 import { isOpaque, isStorage } from './objects.ts';
 import { orderSteps } from './order.ts';
+import { checkOrphanedClaims } from './orphaned-claims.ts';
 import { checkPrerequisites } from './prerequisites.ts';
 import type { UndoRequest } from './request.ts';
 import type { Findings, Step } from './step.ts';
@@ -53,9 +53,7 @@ export async function planUndo(request: UndoRequest): Promise<Plan> {
   const steps = differences.filter((step) => !reused.has(step));
   const writes = steps.filter(({ action }) => action !== 'remove');
   await checkPrerequisites(request, writes, findings);
-  const orphaned = await ifPermitted(orphanedClaims(request, steps));
-  if (orphaned === undefined) findings.warnings.push('the owners of the claims cannot be checked: permission denied');
-  else findings.blockers.push(...orphaned);
+  await checkOrphanedClaims(request, steps, findings);
   const unproven = new Set(findings.unproven.map(toBinaryString));
   return {
     ...findings,

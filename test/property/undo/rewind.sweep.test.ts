@@ -247,25 +247,3 @@ test.each([
   expect(groups.flat().some(({ key }) => text(key) === volume)).toBe(isReverted);
   expect(problems.some(({ key }) => text(key) === volume)).toBe(!isReverted);
 });
-
-test.each([
-  ['the plan removes its owner', ['newer'], [], true],
-  ['it is excluded, and the plan removes its owner', ['newer'], ['persistentvolumeclaims/'], true],
-  ['its owner is excluded', ['newer'], ['statefulsets/'], false],
-  ['one of its owners stays', ['newer', 'older'], [], false],
-  ['it has no owner', [], [], false],
-])('a claim that stays blocks the plan if %s: %j %j %s', async (_, owners, omitted, isBlocked) => {
-  const cluster = new MemoryCluster();
-  const setKey = (name: string): string => `${ROOT}statefulsets/x/${name}`;
-  const revision = put(cluster, setKey('older'));
-  put(cluster, setKey('newer'));
-  put(cluster, `${ROOT}persistentvolumes/disk`, { rest: message(2, field(5, 'Delete')) });
-  put(cluster, `${ROOT}persistentvolumeclaims/x/data`, {
-    owners: owners.map((name) => ({ kind: 'StatefulSet', name, uid: setKey(name) })),
-    rest: message(2, field(3, 'disk')),
-  });
-  const excluded = ['persistentvolumes/', ...omitted].map((path) => utf8Encode(ROOT + path));
-  const { blockers } = await rewind(cluster, revision, excluded);
-  expect(blockers).toEqual(isBlocked ? [expect.stringContaining(`removes its owner ${setKey('newer')}`)] : []);
-  expect((await rewind(cluster, revision)).blockers, 'with the claim and its volume').toEqual([]);
-});
