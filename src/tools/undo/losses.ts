@@ -94,9 +94,8 @@ function lossOf(volume: Uint8Array | undefined, claimUid: string | undefined): s
 }
 
 export function isDeletedWithClaim(volume: Uint8Array): boolean {
-  return (
-    readObject(volume, ({ fields }) => fields.message(2, 'spec').text(5, 'persistentVolumeReclaimPolicy')) === 'Delete'
-  );
+  const policy = readObject(volume, ({ fields }) => fields.message(2, 'spec').text(5, 'persistentVolumeReclaimPolicy'));
+  return policy === 'Delete' || policy === 'Recycle';
 }
 
 /** The steps that write an object of this type, each with its value. */

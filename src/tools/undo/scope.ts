@@ -1,5 +1,5 @@
 /** The keys that an undo covers: a prefix, or Kubernetes namespaces, whose keys lie under the prefixes of many types. */
-import { concatBytes, equalBytes, startsWithBytes, successor } from '#core/base/bytes.ts';
+import { concatBytes, copyBytes, equalBytes, startsWithBytes, successor } from '#core/base/bytes.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import type { KeyValue } from '#core/gen/mvccpb.ts';
 import { parseKey, resourcePrefixLength } from '#core/kubernetes/key.ts';
@@ -71,7 +71,6 @@ export async function* scanScope(history: History, scope: Scope, revision: numbe
   for (const name of scope.namespaces) yield* scanNamespace(history, scope, name, revision);
 }
 
-/** Jumps from one resource type to the next, and so reads only one key of each type outside the namespace. */
 async function* scanNamespace(
   history: History,
   scope: Scope,
@@ -79,17 +78,24 @@ async function* scanNamespace(
   revision: number,
 ): AsyncGenerator<KeyValue> {
   const namespaces = namespaceKey(scope, '');
-  const { rangeEnd } = withPrefix(scope.root);
-  for (let key = scope.root; ;) {
-    const [next] = await history.read({ key, rangeEnd }, revision, 1);
-    if (next === undefined) return;
-    const type = next.key.subarray(0, resourcePrefixLength(next.key, scope.root));
-    key = type.length === 0 ? successor(next.key) : withPrefix(type).rangeEnd;
+  for await (const type of resourceTypes(history, scope, revision)) {
     if (equalBytes(type, namespaces)) {
       const namespace = await keyAt(history, namespaceKey(scope, name), revision);
       if (namespace !== undefined) yield namespace;
-    } else if (type.length > 0) {
+    } else {
       yield* scan(history, withPrefix(concatBytes(type, utf8Encode(`${name}/`))), revision);
     }
+  }
+}
+
+/** The prefix of each resource type. It jumps from one type to the next, and so reads only one key of each. */
+export async function* resourceTypes(history: History, { root }: Rooted, revision: number): AsyncGenerator<Uint8Array> {
+  const { rangeEnd } = withPrefix(root);
+  for (let key = root; ;) {
+    const [next] = await history.read({ key, rangeEnd }, revision, 1);
+    if (next === undefined) return;
+    const type = copyBytes(next.key.subarray(0, resourcePrefixLength(next.key, root)));
+    key = type.length === 0 ? successor(next.key) : withPrefix(type).rangeEnd;
+    if (type.length > 0) yield type;
   }
 }

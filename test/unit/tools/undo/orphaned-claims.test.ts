@@ -13,7 +13,15 @@ const CLAIM = 'persistentvolumeclaims/x/data';
 const VOLUME = 'persistentvolumes/disk';
 const [OLDER, NEWER, POD] = ['statefulsets/x/older', 'statefulsets/x/newer', 'pods/x/newer'];
 const DATABASE = 'example.com/databases/x/newer';
-const KINDS: Record<string, string> = { statefulsets: 'StatefulSet', pods: 'Pod', databases: 'Database' };
+const [FLEET, NODE] = ['example.com/fleets/all', 'minions/one'];
+const KINDS: Record<string, string> = {
+  [OLDER]: 'StatefulSet',
+  [NEWER]: 'StatefulSet',
+  [POD]: 'Pod',
+  [DATABASE]: 'Database',
+  [FLEET]: 'Fleet',
+  [NODE]: 'Node',
+};
 
 interface Story {
   /** The owners of the claim, and of any other object. */
@@ -23,6 +31,8 @@ interface Story {
   encrypted?: string[];
   excluded?: string[];
   unreadable?: string;
+  /** NEWER has replaced an object of its name. */
+  isReplaced?: boolean;
 }
 
 const nameOf = (path: string): string => path.split('/').at(-1)!;
@@ -35,13 +45,16 @@ function rewind(story: Story): Promise<Plan> {
     const references = (owners[path] ?? []).map((uid) => ({
       uid,
       name: nameOf(uid),
-      kind: KINDS[uid.split('/').at(-3)!]!,
+      kind: KINDS[uid]!,
     }));
     const object = { apiVersion: 'v1', kind: 'Thing', name: nameOf(path), uid: path, owners: references, rest };
     return cluster.put(`/registry/${path}`, encrypted.includes(path) ? ENCRYPTED : storedObject(object));
   };
+  const first = storedObject({ apiVersion: 'v1', kind: 'Thing', name: 'newer', uid: 'first' });
+  if (story.isReplaced) cluster.put(`/registry/${NEWER}`, first);
   const revision = put(OLDER);
-  for (const path of [NEWER, POD, DATABASE, 'secrets/x/older']) put(path);
+  if (story.isReplaced) cluster.delete(`/registry/${NEWER}`);
+  for (const path of [NEWER, POD, DATABASE, FLEET, NODE, 'secrets/x/older']) put(path);
   put(VOLUME, message(2, field(5, policy)));
   put(CLAIM, message(2, field(3, volumeName)));
   const read = cluster.read.bind(cluster);
@@ -64,6 +77,13 @@ const owned = { [CLAIM]: [NEWER] };
 test.each<[string, Story, string]>([
   ['it is excluded', { owners: owned }, NEWER],
   ['it stays for its volume', { owners: owned, excluded: [VOLUME] }, NEWER],
+  ['an earlier object replaces the owner', { owners: owned, isReplaced: true }, NEWER],
+  ['its volume is recycled', { owners: owned, policy: 'Recycle' }, NEWER],
+  [
+    'an owner without a namespace lies between them',
+    { owners: { [CLAIM]: [FLEET], [FLEET]: [NODE] }, excluded: [VOLUME, CLAIM, FLEET] },
+    NODE,
+  ],
   ['its volume is encrypted', { owners: owned, policy: 'Retain', encrypted: [VOLUME] }, NEWER],
   ['the owner is encrypted', { owners: { [CLAIM]: [DATABASE] }, encrypted: [DATABASE] }, DATABASE],
   [
@@ -98,7 +118,7 @@ test('a user who may not read the claims cannot remove what may own them', async
   expect(blockers).toEqual([expect.stringMatching(/persistentvolumeclaims\/x\/, and permission .* is denied/)]);
 });
 
-test('the plan says that it cannot check an encrypted claim', async () => {
-  const { warnings } = await rewind({ owners: owned, encrypted: [CLAIM] });
-  expect(warnings).toEqual([expect.stringMatching(/^1 of the claims that stay .* are encrypted/)]);
+test.each([CLAIM, NEWER])('the plan says that it cannot check the owners of the encrypted %s', async (path) => {
+  const { warnings } = await rewind({ owners: owned, encrypted: [path], excluded: [VOLUME, CLAIM, NEWER] });
+  expect(warnings).toEqual([expect.stringMatching(/^encryption hides the owners of 1 of the claims/)]);
 });
