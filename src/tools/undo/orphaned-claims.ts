@@ -50,8 +50,7 @@ async function checkClaims(
     const owner = await ownership.removedAncestor(parseKey(key, request.scope.root)?.namespace ?? '', owners);
     if (owner === undefined || !(await holdsDeletableData(request, ownership, claim))) continue;
     if (owner === 'hidden') hidden++;
-    // A reverted claim names the earlier object, which encryption makes look like the one that it replaces.
-    else if (step === undefined || ownership.stepOf(owner)?.action === 'remove')
+    else
       findings.blockers.push(
         `${keyText(key)} stays, but the plan removes its owner ${keyText(owner)}, so Kubernetes would delete the claim: ` +
           'delete it with kubectl, or name the owner in --exclude',

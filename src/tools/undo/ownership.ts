@@ -56,7 +56,8 @@ export class Ownership {
     const live = await this.#find(namespace, owner);
     if (live === undefined) return undefined;
     const step = this.stepOf(live.key);
-    if (step !== undefined && isRemoval(step)) return step.key;
+    // Without the UID of a replaced object, the reference may as well name the one that the plan restores.
+    if (step !== undefined && isRemoval(step)) return step.replacesObject && isOpaque(live.value) ? 'hidden' : step.key;
     const value = step?.value ?? live.value;
     if (!isOpaque(value)) return this.removedAncestor(namespace, metadataOf(value)?.owners ?? []);
     return step === undefined && live.modRevision > this.#request.revision ? 'hidden' : undefined;

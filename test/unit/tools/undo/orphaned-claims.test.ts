@@ -122,3 +122,8 @@ test.each([CLAIM, NEWER])('the plan says that it cannot check the owners of the 
   const { warnings } = await rewind({ owners: owned, encrypted: [path], excluded: [VOLUME, CLAIM, NEWER] });
   expect(warnings).toEqual([expect.stringMatching(/^encryption hides the owners of 1 of the claims/)]);
 });
+
+test('the replacement of an encrypted owner does not block the plan, because the claim may name the earlier one', async () => {
+  const { blockers, warnings } = await rewind({ owners: owned, encrypted: [NEWER], isReplaced: true });
+  expect([blockers, warnings]).toEqual([[], [expect.stringMatching(/^encryption hides the owners/)]]);
+});
