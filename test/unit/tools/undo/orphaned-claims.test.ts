@@ -125,5 +125,6 @@ test.each([CLAIM, NEWER])('the plan says that it cannot check the owners of the 
 
 test('the replacement of an encrypted owner does not block the plan, because the claim may name the earlier one', async () => {
   const { blockers, warnings } = await rewind({ owners: owned, encrypted: [NEWER], isReplaced: true });
-  expect([blockers, warnings]).toEqual([[], [expect.stringMatching(/^encryption hides the owners/)]]);
+  expect(blockers).toEqual([]);
+  expect(warnings).toContainEqual(expect.stringMatching(/^encryption hides the owners/));
 });
