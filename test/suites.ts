@@ -20,7 +20,6 @@ const EXTENDED = [
   'faults/damage',
   'faults/every-fault',
   'faults/memory',
-  'integration/api/huge-range',
   'integration/backup/outage',
   'integration/backup/rollback',
   'integration/cluster-commands/at-once',
@@ -56,6 +55,8 @@ const EXTENDED = [
   'tenants/campaign',
   'unit/deploy/chart-dependency',
 ].map((name) => `test/${name}.long.test.ts`);
+/** Extended files that limit a latency, and so need the whole machine. */
+const TIMED = ['test/integration/api/huge-range.long.test.ts'];
 
 export const SUITES: Readonly<Record<string, Suite>> = {
   short: {
@@ -65,8 +66,9 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     isolate: false,
   },
   unit: { include: [folder('unit')], exclude: NOT_SHORT, env: { TEST_SWEEPS: 'sampled' }, isolate: false },
-  long: { include: ['long', 'sweep'].map(suffix), exclude: EXTENDED },
+  long: { include: ['long', 'sweep'].map(suffix), exclude: [...EXTENDED, ...TIMED] },
   extended: { include: EXTENDED },
+  timed: { include: TIMED, sequence: { groupOrder: 2 } },
   // Its bursts need the whole machine, so it runs alone, after the others.
   production: { include: [folder('production')], sequence: { groupOrder: 1 } },
   'control-plane': { include: [suffix('plane')] },
@@ -76,10 +78,14 @@ export const SUITES: Readonly<Record<string, Suite>> = {
   systemd: { include: [folder('systemd')] },
 };
 
-/** What `npm test` and `npm run test:long` run. */
-const GROUPS: Readonly<Record<string, string[]>> = { short: ['short', 'unit'], long: ['long', 'production'] };
+/** What `npm test`, `npm run test:long` and `npm run test:extended` run. */
+const GROUPS: Readonly<Record<string, string[]>> = {
+  short: ['short', 'unit'],
+  long: ['long', 'production'],
+  extended: ['extended', 'timed'],
+};
 /** The suites whose files need no script to set them up. */
-const PLAIN = [...Object.values(GROUPS).flat(), 'extended', 'control-plane'];
+const PLAIN = [...Object.values(GROUPS).flat(), 'control-plane'];
 
 /** The suites that run for a value of TEST_SUITE. A path on the command line selects files from all plain suites. */
 export function chosenSuites(name: string, hasPaths: boolean): string[] {

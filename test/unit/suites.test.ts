@@ -37,7 +37,11 @@ test('the parts of CI leave only control planes, Kind and systemd to the release
 });
 
 test('each entry of the extended suite names a file', () => {
-  expect(SUITES['extended']!.include.filter((pattern) => globSync(pattern, { cwd }).length === 0)).toEqual([]);
+  expect(
+    chosenSuites('extended', false)
+      .flatMap((name) => SUITES[name]!.include)
+      .filter((pattern) => globSync(pattern, { cwd }).length === 0),
+  ).toEqual([]);
 });
 
 test('only sweeps take samples, because the long suite completes no other file', () => {
