@@ -12,7 +12,7 @@ export interface StoredObject {
   readonly createdSeconds?: number;
   readonly uid?: string;
   readonly deletionSeconds?: number;
-  readonly owners?: readonly { kind: string; name: string; uid: string; isController?: boolean }[];
+  readonly owners?: readonly { kind: string; name: string; uid: string; apiVersion?: string; isController?: boolean }[];
   readonly managers?: readonly { manager: string; timeSeconds: number; subresource?: string }[];
   /** What follows the metadata, encoded: spec and status, or the data of a Secret. */
   readonly rest?: Buffer | undefined;
@@ -35,7 +35,7 @@ export function storedObject(object: StoredObject): Buffer {
         field(1, owner.kind),
         field(3, owner.name),
         field(4, owner.uid),
-        field(5, 'v1'),
+        field(5, owner.apiVersion ?? 'v1'),
         integer(6, Number(owner.isController === true)),
       ),
     ),

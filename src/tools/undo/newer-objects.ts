@@ -15,8 +15,8 @@ const AFTER_REMOVAL = {
   nodes: 'Restart the kubelets of the removed Nodes, so that they register again.',
   persistentvolumes: 'Delete the storage of the removed PersistentVolumes yourself: no controller knows of it now.',
 } as const;
-const CLAIMS = 'persistentvolumeclaims/';
-const VOLUMES = 'persistentvolumes/';
+export const CLAIMS = 'persistentvolumeclaims/';
+export const VOLUMES = 'persistentvolumes/';
 
 /** Lets a plan read the claims and volumes once for all its encrypted objects. */
 const keepsSome = new WeakMap<UndoRequest, Promise<boolean>>();

@@ -4,6 +4,7 @@ import { parseKey } from '#core/kubernetes/key.ts';
 import { metadataOf } from '#core/kubernetes/metadata.ts';
 import { ifPermitted, keyAt, NOW, scan, withPrefix } from './history.ts';
 import { isDeletedWithClaim, volumeNameOf } from './losses.ts';
+import { CLAIMS, VOLUMES } from './newer-objects.ts';
 import { isOpaque } from './objects.ts';
 import { Ownership } from './ownership.ts';
 import type { UndoRequest } from './request.ts';
@@ -19,7 +20,7 @@ export async function checkOrphanedClaims(
   // An owner is in the namespace of its dependent, or in none.
   const namespaces = new Set(ownership.removals.map(({ object }) => object?.namespace));
   for (const path of namespaces.has('') ? [''] : Array.from(namespaces, (namespace) => `${namespace}/`)) {
-    const prefix = registryKey(request.scope, `persistentvolumeclaims/${path}`);
+    const prefix = registryKey(request.scope, `${CLAIMS}${path}`);
     if (await ifPermitted(checkClaims(request, ownership, prefix, findings).then(() => true))) continue;
     // Another application may keep its keys under the root.
     const isKubernetes = ownership.removals.some(({ object }) => object?.metadata?.uid);
@@ -67,7 +68,7 @@ async function checkClaims(
 async function holdsDeletableData(request: UndoRequest, ownership: Ownership, claim: Uint8Array): Promise<boolean> {
   const name = volumeNameOf(claim);
   if (name === '') return false;
-  const key = registryKey(request.scope, `persistentvolumes/${name}`);
+  const key = registryKey(request.scope, `${VOLUMES}${name}`);
   const versions = [await keyAt(request.cluster, key, NOW), ownership.stepOf(key)];
   return versions
     .flatMap((version) => version?.value ?? [])

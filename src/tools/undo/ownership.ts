@@ -63,12 +63,11 @@ export class Ownership {
     return step === undefined && live.modRevision > this.#request.revision ? 'hidden' : undefined;
   }
 
-  /** A reference has the owner's kind, and a key has the plural of that, which may change its last letter. */
-  async #find(namespace: string, { kind, name, uid }: OwnerReference): Promise<KeyValue | undefined> {
+  async #find(namespace: string, owner: OwnerReference): Promise<KeyValue | undefined> {
     const { cluster, scope } = this.#request;
+    const { name, uid } = owner;
     this.#types ??= await Array.fromAsync(resourceTypes(cluster, scope, NOW));
-    const stem = kind.toLowerCase().slice(0, -1);
-    for (const type of this.#types.filter((each) => resourceName(each, scope.root).startsWith(stem))) {
+    for (const type of possibleTypes(this.#types, scope.root, owner)) {
       for (const path of [`${namespace}/${name}`, name]) {
         const live = await keyAt(cluster, concatBytes(type, utf8Encode(path)), NOW);
         if (live !== undefined && (isOpaque(live.value) || metadataOf(live.value)?.uid === uid)) return live;
@@ -76,6 +75,17 @@ export class Ownership {
     }
     return undefined;
   }
+}
+
+/**
+ * The types that may hold the owner, the likeliest first. A key has the plural of the owner's kind, which for a
+ * built-in type changes at most the last letter. A custom resource may have any plural, but its key also has the group.
+ */
+function possibleTypes(types: readonly Uint8Array[], root: Uint8Array, owner: OwnerReference): Uint8Array[] {
+  const [stem, group] = [owner.kind.toLowerCase().slice(0, -1), owner.apiVersion.split('/')[0]];
+  const hasStem = (type: Uint8Array): boolean => resourceName(type, root).startsWith(stem);
+  const inGroup = types.filter((type) => resourceName(type, root).split('.').slice(1).join('.') === group);
+  return [...new Set([...inGroup.filter(hasStem), ...inGroup, ...types.filter(hasStem)])];
 }
 
 function isRemoval({ action, object, replacesObject }: Step): boolean {

@@ -14,6 +14,8 @@ const VOLUME = 'persistentvolumes/disk';
 const [OLDER, NEWER, POD] = ['statefulsets/x/older', 'statefulsets/x/newer', 'pods/x/newer'];
 const DATABASE = 'example.com/databases/x/newer';
 const [FLEET, NODE] = ['example.com/fleets/all', 'minions/one'];
+const [INDEX, BACKUP] = ['example.com/indices/x/search', 'example.com/backups/x/newer'];
+const OTHER_DATABASE = 'a.example.com/databases/x/newer';
 const KINDS: Record<string, string> = {
   [OLDER]: 'StatefulSet',
   [NEWER]: 'StatefulSet',
@@ -21,6 +23,7 @@ const KINDS: Record<string, string> = {
   [DATABASE]: 'Database',
   [FLEET]: 'Fleet',
   [NODE]: 'Node',
+  [INDEX]: 'Index',
 };
 
 interface Story {
@@ -46,6 +49,7 @@ function rewind(story: Story): Promise<Plan> {
       uid,
       name: nameOf(uid),
       kind: KINDS[uid]!,
+      apiVersion: uid.startsWith('example.com/') ? 'example.com/v1' : 'v1',
     }));
     const object = { apiVersion: 'v1', kind: 'Thing', name: nameOf(path), uid: path, owners: references, rest };
     return cluster.put(`/registry/${path}`, encrypted.includes(path) ? ENCRYPTED : storedObject(object));
@@ -54,7 +58,7 @@ function rewind(story: Story): Promise<Plan> {
   if (story.isReplaced) cluster.put(`/registry/${NEWER}`, first);
   const revision = put(OLDER);
   if (story.isReplaced) cluster.delete(`/registry/${NEWER}`);
-  for (const path of [NEWER, POD, DATABASE, FLEET, NODE, 'secrets/x/older']) put(path);
+  for (const path of [NEWER, POD, DATABASE, FLEET, NODE, INDEX, BACKUP, OTHER_DATABASE, 'secrets/x/older']) put(path);
   put(VOLUME, message(2, field(5, policy)));
   put(CLAIM, message(2, field(3, volumeName)));
   const read = cluster.read.bind(cluster);
@@ -86,6 +90,21 @@ test.each<[string, Story, string]>([
   ],
   ['its volume is encrypted', { owners: owned, policy: 'Retain', encrypted: [VOLUME] }, NEWER],
   ['the owner is encrypted', { owners: { [CLAIM]: [DATABASE] }, encrypted: [DATABASE] }, DATABASE],
+  ["the encrypted owner's plural is irregular", { owners: { [CLAIM]: [INDEX] }, encrypted: [INDEX] }, INDEX],
+  [
+    'an owner with an irregular plural lies between them',
+    { owners: { [CLAIM]: [INDEX], [INDEX]: [NEWER] }, excluded: [VOLUME, CLAIM, INDEX] },
+    NEWER,
+  ],
+  [
+    "encrypted objects of another kind or group stay, and have the owner's name",
+    {
+      owners: { [CLAIM]: [DATABASE] },
+      encrypted: [DATABASE, BACKUP, OTHER_DATABASE],
+      excluded: [VOLUME, CLAIM, BACKUP, OTHER_DATABASE],
+    },
+    DATABASE,
+  ],
   [
     "its owner stays, but not the owner's owner",
     { owners: { ...owned, [NEWER]: [DATABASE] }, excluded: [VOLUME, CLAIM, NEWER] },
