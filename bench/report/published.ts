@@ -8,7 +8,7 @@ import { format, resolveConfig } from 'prettier';
 import { diskTable } from './disk-table.ts';
 import { factList, headlineChart, headlineRows, headlineTable, requireConfirmed, sentenceOf } from './headlines.ts';
 import type { Results, Row } from './results.ts';
-import { CAVEAT, FACTS, HEADLINES, SUMMARY } from './selection.ts';
+import { FACTS, HEADLINES, SUMMARY, TRADE_OFF } from './selection.ts';
 import { find, machinesOf, summaryTables, versionsOf } from './summary.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
@@ -104,8 +104,8 @@ export async function pages(
   const [readme, manual] = [join(ROOT, 'README.md'), join(ROOT, 'docs', 'benchmarks.md')];
   const checklist = join(ROOT, 'docs', 'production.md');
   const image = `![The table as bars](${CHART})`;
-  const caveat = sentenceOf(find(runs, CAVEAT.figure), CAVEAT.sentence);
-  const figures = `${image}\n\n${headlineTable(headlines)}\n\n${caveat}`;
+  const tradeOff = TRADE_OFF.map(({ figure, sentence }) => sentenceOf(find(runs, figure), sentence)).join(' ');
+  const figures = `${image}\n\n${headlineTable(headlines)}\n\n${tradeOff}`;
   return [
     { path: readme, text: await withBlocks(readme, { facts: factList(headlines, FACTS), figures }) },
     { path: manual, text: await withBlocks(manual, { figures: summaryTables(runs, SUMMARY) }) },

@@ -25,64 +25,61 @@ export interface Fact {
 
 const PRODUCTION = 'production-3-members';
 const DISKS = {
-  local: 'fast local disk',
+  local: 'local disk',
   cloud: 'good cloud disk',
   network: 'replicated storage',
   consumer: 'SSD with a slow flush',
   slow: 'cheap cloud disk',
 } as const;
 type Disk = keyof typeof DISKS;
-const ALL_DISKS = Object.keys(DISKS) as Disk[];
 
-const writeOn = (disk: Disk): Selection => select('disks', `${disk}: write p50`, `Median write, ${DISKS[disk]}`);
-const readOn = (disk: Disk): Selection => select('disks', `${disk}: read p50`, `Median read, ${DISKS[disk]}`);
-const writeAndReadOn = (disk: Disk): readonly Selection[] =>
-  group(`Write / read, ${DISKS[disk]}`, [writeOn(disk), readOn(disk)]);
+/** A kind of disk, and the round trip between the members if they are apart. */
+type Setting = readonly [disk: Disk, roundTripMs?: number];
+
+const RECOMMENDED: readonly Setting[] = [['cloud', 2], ['cloud', 10], ['network', 2], ['network', 10], ['local']];
+const SLOW: readonly Setting[] = [['consumer'], ['slow']];
+
+const LATENCIES = { 'write p50': 'Median write', 'write p99': 'p99 write', 'read p50': 'Median read' } as const;
+
+function nameOf([disk, roundTripMs]: Setting): string {
+  return roundTripMs === undefined ? DISKS[disk] : `${DISKS[disk]}, ${roundTripMs} ms apart`;
+}
+
+function latency(figure: keyof typeof LATENCIES, setting: Setting): Selection {
+  const [disk, roundTripMs] = setting;
+  const caseName = roundTripMs === undefined ? 'disks' : `zones-${roundTripMs}ms`;
+  return select(caseName, `${disk}: ${figure}`, `${LATENCIES[figure]}, ${nameOf(setting)}`);
+}
+
+const medians = (setting: Setting): Selection[] => [latency('write p50', setting), latency('read p50', setting)];
 export const fioOn = (disk: Disk): Selection => select('fio', `${disk}: sync p99`, DISKS[disk]);
-const API_SERVER = [
-  select('api-server', 'create p50', "kube-apiserver's median create, cheap cloud disk"),
-  select('api-server', 'update p50', "kube-apiserver's median update, cheap cloud disk"),
-];
-const COMPACTION = select('disks', 'compaction: write p50', 'Write during a compaction, cheap cloud disk');
-const LATE = select('disks', 'compaction: failed or over 1 s', 'Over 1 s or failed in a compaction, cheap cloud disk');
-const REBOOT = select('reboot', 'until the first full list', 'Reboot to first full list, cheap cloud disk');
-const CRASH = select(
-  'leader-kill',
-  'until the first write through the others',
-  "Outage when the leader's process dies",
-);
-const CPU = select('disks', 'local: server CPU', 'CPU of all members, fast local disk');
-const SHUTDOWN = select(
-  'leader-sigterm',
-  'longest time without an acknowledged write',
-  'Outage when the leader shuts down',
-);
+const COMPACTION = select('compaction', 'duration', 'Duration of a compaction, cheap cloud disk');
+const LATE = select('compaction', 'share failed or over 1 s', 'Requests that fail or take over 1 s during it');
+const CPU = select('disks', 'local: server CPU', 'CPU of all members, local disk');
+const FIRST_WRITE = 'until the first write through the others';
+const CRASH = select('leader-kill', FIRST_WRITE, "Outage: leader's process dies");
+const SHUTDOWN = select('leader-sigterm', 'longest time without an acknowledged write', 'Outage: leader shuts down');
+const FAILOVERS = [CRASH, select('leader-freeze', FIRST_WRITE, "Outage: leader's machine dies"), SHUTDOWN];
 
 /** For README.md: at most ten rows. */
 export const HEADLINES: Headlines = {
   rows: [
-    ...writeAndReadOn('local'),
-    // Reads on this disk are a tie, and their ratio varies too much between runs for a headline.
-    ...group(`Write, ${DISKS.cloud}`, [writeOn('cloud')]),
-    ...group(`Write, ${DISKS.network}`, [writeOn('network')]),
-    ...writeAndReadOn('consumer'),
-    ...writeAndReadOn('slow'),
-    ...group(`kube-apiserver's create / update, ${DISKS.slow}`, API_SERVER),
-    LATE,
-    REBOOT,
-    CRASH,
+    ...RECOMMENDED.flatMap((setting) => group(`Write / read, ${nameOf(setting)}`, medians(setting))),
+    // The ratio of reads on these disks varies too much between runs for a headline.
+    ...SLOW.flatMap((setting) => group(`Write, ${nameOf(setting)}`, [latency('write p50', setting)])),
+    ...FAILOVERS,
   ],
-  etcdAhead: [writeOn('local'), CPU, SHUTDOWN],
+  etcdAhead: [latency('write p50', ['local']), SHUTDOWN, CPU],
 };
 
 export const FACTS: readonly Fact[] = [
   {
-    figure: writeOn('network'),
+    figure: latency('write p50', ['cloud', 10]),
     sentence: (quorate, etcd) =>
-      `**On recommended disks, results are mixed.** etcd writes faster on a local disk, and equally fast on a good cloud disk. On replicated storage, quorate takes ${quorate}, not ${etcd}.`,
+      `**On recommended disks, results are mixed.** With good cloud disks 10 ms apart, a write takes ${quorate}, not ${etcd}. At 2 ms, the two are level. On a local disk, etcd is faster.`,
   },
   {
-    figure: writeOn('slow'),
+    figure: latency('write p50', ['slow']),
     sentence: (quorate, etcd) =>
       `**Slower disks hurt less.** On a cheap cloud disk, a write takes ${quorate}, not ${etcd}.`,
   },
@@ -93,35 +90,32 @@ export const FACTS: readonly Fact[] = [
   },
 ];
 
-/** Follows the README's table, because its runs disagree too much for a headline. */
-export const CAVEAT: Fact = {
-  figure: SHUTDOWN,
-  sentence: (quorate, etcd) =>
-    `In the leader's orderly shutdown, quorate has no lead: writes pause for ${quorate}, against etcd's ${etcd}.`,
-};
+/** These sentences follow the README's table. Each needs the other to be fair. */
+export const TRADE_OFF: readonly Fact[] = [
+  {
+    figure: COMPACTION,
+    sentence: (quorate, etcd) => `On the cheap disk, a compaction takes quorate ${quorate}, and etcd ${etcd}.`,
+  },
+  {
+    figure: LATE,
+    sentence: (quorate, etcd) =>
+      `Meanwhile, ${quorate} of quorate's requests fail or take over 1 s, and ${etcd} of etcd's.`,
+  },
+];
 
 /** For docs/benchmarks.md. At most 40 rows, with those in which etcd is ahead. The rest stays in bench/published.json. */
 export const SUMMARY: readonly Selection[] = [
   ...group('Latency by kind of disk', [
-    ...ALL_DISKS.flatMap((disk) => [
-      writeOn(disk),
-      select('disks', `${disk}: write p99`, `p99 write, ${DISKS[disk]}`),
-      readOn(disk),
-    ]),
+    latency('write p50', ['cloud']),
+    latency('write p99', ['cloud', 2]),
+    ...[...RECOMMENDED, ...SLOW].flatMap(medians),
     CPU,
-    ...API_SERVER,
+    select('api-server', 'create p50', "kube-apiserver's median create, cheap cloud disk"),
   ]),
-  ...group('Faults and background work', [
-    COMPACTION,
-    LATE,
-    select('disks', 'compaction: failed requests', 'Of those, failed'),
-    REBOOT,
-    CRASH,
-    SHUTDOWN,
-  ]),
+  ...group('Faults and background work', [...FAILOVERS, COMPACTION, LATE]),
   ...group('The production shape', [
     select(PRODUCTION, 'capacity', 'Capacity: the highest sustained rate of Kubernetes writes'),
-    select(PRODUCTION, 'light load: write p99', 'p99 latency at 150 writes/s'),
+    select(PRODUCTION, 'light load: write p50', 'Median latency at 150 writes/s'),
     select(PRODUCTION, 'light load: server CPU', 'CPU of all members at 150 writes/s'),
     select(
       'write-cost-3-members',
@@ -140,6 +134,7 @@ export const SUMMARY: readonly Selection[] = [
     ),
   ]),
   ...group('One member under the load of 5,000 nodes', [
+    select('kubernetes-5k', '3,000 IOPS: successful writes', 'Successful writes, of 1,517 per second'),
     select('kubernetes-5k', '3,000 IOPS: server CPU', 'CPU'),
     select('kubernetes-5k', '3,000 IOPS: peak anonymous memory', 'Memory without the page cache'),
   ]),

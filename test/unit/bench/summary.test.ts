@@ -132,9 +132,9 @@ test('a fact must be a headline that quorate wins', () => {
   expect(() => factList(shown.slice(1), fact(PUT))).toThrow('"puts" is no headline');
 });
 
-test("the README's table has at most ten rows, and begins with the fast local disk", () => {
+test("the README's table has at most ten rows, and begins with a recommended disk across zones", () => {
   const rows = headlineRows(readPublished(), HEADLINES);
-  expect(rows[0]?.row.name).toBe('local: write p50');
+  expect(rows[0]?.row).toMatchObject({ case: 'zones-2ms', name: 'cloud: write p50' });
   expect(new Set(rows.map(({ selection }) => selection.group ?? selection.label)).size).toBeLessThanOrEqual(10);
 });
 
