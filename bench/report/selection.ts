@@ -99,7 +99,7 @@ export const TRADE_OFF: readonly Fact[] = [
   {
     figure: LATE,
     sentence: (quorate, etcd) =>
-      `Meanwhile, ${quorate} of quorate's requests fail or take over 1 s, and ${etcd} of etcd's.`,
+      `Meanwhile, ${quorate} of requests fail or exceed 1 s on quorate, and ${etcd} on etcd.`,
   },
 ];
 
@@ -133,8 +133,8 @@ export const SUMMARY: readonly Selection[] = [
       'Memory without the page cache, under writes at twice each capacity',
     ),
   ]),
-  ...group('One member under the load of 5,000 nodes', [
-    select('kubernetes-5k', '3,000 IOPS: successful writes', 'Successful writes, of 1,517 per second'),
+  ...group('One member under the load of 5,000 nodes, which overloads etcd here', [
+    select('kubernetes-5k', '3,000 IOPS: successful writes', 'Successful writes, of 1,500/s sent'),
     select('kubernetes-5k', '3,000 IOPS: server CPU', 'CPU'),
     select('kubernetes-5k', '3,000 IOPS: peak anonymous memory', 'Memory without the page cache'),
   ]),

@@ -35,15 +35,17 @@ export function verdictText(verdict: Verdict): string {
   return verdict.ratio === Infinity ? 'better' : verdict.ratio.toFixed(2);
 }
 
-/** For a row of times: the requests that failed in its phase (`overload: …`), in the worst round. */
+/** For a row of times: the requests that failed in its phase (`overload: …`). A count is the worst round's. */
 export function failuresOf(row: Row, rows: readonly Row[], server: Contender): string | undefined {
   if (!TIME_UNITS.has(row.unit)) return undefined;
   const phase = /^.*: /.exec(row.name)?.[0] ?? '';
-  const worst = (name: string): number =>
-    rows.find((each) => each.case === row.case && each.name === phase + name)?.[server]?.max ?? 0;
+  const figureOf = (name: string): Row[Contender] =>
+    rows.find((each) => each.case === row.case && each.name === phase + name)?.[server];
+  const worst = (name: string): number => figureOf(name)?.max ?? 0;
   const failed = `${server} failed${row[server]?.values.length === 1 ? '' : ' up to'}`;
-  const percent = worst('share of failed writes');
-  if (percent >= 1) return `${failed} ${Math.round(percent)}% of its writes`;
+  const share = figureOf('share of failed writes');
+  if (share !== undefined && share.max >= 1)
+    return `${server} failed ${[...new Set([share.min, share.max].map(Math.round))].join('–')}% of its writes`;
   const operation = ['writes', 'requests', 'LISTs', 'compactions'].find((name) => worst(`failed ${name}`) > 0);
   return operation && `${failed} ${worst(`failed ${operation}`)} of its ${operation}`;
 }

@@ -104,6 +104,15 @@ test('overlapping rounds are a tie, and failed requests replace the latency rati
   expect(headlineTable([measured])).toContain('| 110 ms | 300 ms; etcd failed up to 7 of its writes |');
 });
 
+test('a share of failed writes is given with its range, because the worst round may be the exception', () => {
+  const round = (percent: number) => [cost('p99', 100, 'ms'), cost('share of failed writes', percent, '%')];
+  const rounds = { quorate: [round(5), round(5.1)], etcd: [round(0), round(36)] };
+  const rows = rowsOf({ name: 'put', title: '', rounds, failures: [] });
+  expect(summaryTables([run('CPU A', 'aaa', false, rows)], [{ ...PUT, name: 'p99' }])).toContain(
+    '| quorate failed 5% of its writes; etcd failed 0–36% of its writes |',
+  );
+});
+
 test('the headlines end with a row in which etcd is ahead, and their chart has the same figures', () => {
   const loss = { ...PUT, label: 'puts <TLS>', isTls: true };
   const rows = headlineRows(RUNS, { rows: [PUT], etcdAhead: [RANGE, loss] });
