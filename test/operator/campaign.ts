@@ -12,8 +12,8 @@ import { withProgram } from './program.ts';
 import type { Invariant } from './world.ts';
 
 const UNSHARE = ['--net', '--mount', '--pid', '--kill-child', '--mount-proc'];
-/** It only ends a hang. */
-const STEP_TIMEOUT_MS = 180_000;
+/** It only ends a hang. On kubeadm nodes, one step can revert, adopt and configure every node. */
+const STEP_TIMEOUT_MS: Readonly<Record<HostName, number>> = { folder: 180_000, kubeadm: 540_000 };
 const PROBE = 'ip link add switch type bridge && ip link add type veth && nsenter --version';
 
 export const NAMESPACES: Need = ability('root, unshare, nsenter and ip', 'unshare', ...UNSHARE, 'sh', '-c', PROBE);
@@ -70,6 +70,7 @@ export function runCampaign(campaign: Campaign, print: (line: string) => void): 
 
 async function runLife(plan: LifePlan): Promise<LifeResult> {
   const life = [process.execPath, join(import.meta.dirname, 'life.ts'), JSON.stringify(plan)];
+  const timeout = (plan.steps + 2) * STEP_TIMEOUT_MS[plan.host];
   const child = spawn('unshare', [...UNSHARE, ...life], {
     stdio: ['pipe', 'inherit', 'inherit'],
     env: {
@@ -77,13 +78,15 @@ async function runLife(plan: LifePlan): Promise<LifeResult> {
       ETCD_BIN_DIR: process.env['ETCD_BIN_DIR'],
       NODE_COMPILE_CACHE: join(dirname(plan.bundle), 'compiled'),
     },
-    timeout: (plan.steps + 2) * STEP_TIMEOUT_MS,
+    timeout,
     killSignal: 'SIGKILL',
   });
   await once(child, 'exit');
   const file = join(plan.work, 'result.json');
   if (existsSync(file)) return JSON.parse(readFileSync(file, 'utf8')) as LifeResult;
-  const message = `the life has ended with ${child.exitCode ?? child.signalCode}`;
+  const message = child.killed
+    ? `the life has exceeded its limit of ${timeout / 60_000} minutes`
+    : `the life has ended with ${child.exitCode ?? child.signalCode}`;
   return { seed: plan.seed, steps: [], counts: {}, failure: { kind: 'harness', message } };
 }
 
